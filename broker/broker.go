@@ -109,6 +109,7 @@ type Broker struct {
 
 	grpcPort int // 0: no gRPC endpoint
 	rewinds  *rewind.Guard
+	tailLost bool         // a power cut or a repair before this start may have taken messages that consumers had read
 	ledEpoch atomic.Int32 // the last one in which this process was elected
 
 	store        *store.Store
@@ -495,6 +496,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		Progress: pulledOffsets{b.offsets, b}, Queues: b.messages, Log: b.messages, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
 		Quotas: b.quotas, Logical: b.logical, Rewinds: b.rewinds, BrokerName: b.cfg.Identity.Name, Logger: b.component("pull"),
+		Moved: b.reportMoves,
 	})
 	return nil
 }

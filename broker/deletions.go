@@ -95,9 +95,6 @@ func (b *Broker) deletionState() derived {
 
 // prepare precedes a master's first append.
 func (b deletions) prepare() error {
-	if b.store.Appended().Load() > 0 {
-		b.offsets.Roster().ExpectUnknown()
-	}
 	if err := b.groups.LowerMarks(b.store.Appended().Load()); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func (b *Broker) openLight(host netip.AddrPort) {
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Meter: b.meter, Quotas: b.quotas, Logger: b.component("lmq"),
 		Pops:          func(group, name string, id int32) bool { return b.popping.Pops(group, name, id) },
 		Supported:     func() error { return b.groupSupports(feature.Light) },
-		PrepareExpiry: b.prepareExpiry,
+		PrepareExpiry: b.prepareExpiry, Moved: b.reportMoves,
 	})
 }
 

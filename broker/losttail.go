@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/ha"
@@ -19,8 +20,9 @@ import (
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
-// Consumers may have read messages that a queue loses afterwards, if only one copy was required or an operator has given them up.
-// New messages then get the same offsets. This file keeps consumers from skipping those.
+// Consumers may have read messages that a queue loses afterwards. New messages then get the same offsets. This file decides when that
+// can have happened, and then keeps consumers from skipping the new messages. A wrong decision undoes seeks and repeats messages, so
+// it needs evidence of a loss (docs/development/adr/0051-moving-consumers.md).
 
 const (
 	// lostTailKey and ledEpochKey are the runtime statistics for memberLostTail.
@@ -28,12 +30,15 @@ const (
 	ledEpochKey = "lastLedEpoch"
 	// lostTailWait bounds how long a promotion waits for the other members' statistics.
 	lostTailWait = 500 * time.Millisecond
+
+	causeRestored  = "the store was restored from a backup"
+	causeShortened = "a power cut or a repair may have shortened the CommitLog"
 )
 
 // lowerLostOffsets does for a tail that a crash or a repair has taken what truncateOffsets does before a truncation. The offset file
 // can be newer than the last flush of the log. It also runs after a clean stop, because RocketMQ keeps such offsets across its restarts.
 func (b *Broker) lowerLostOffsets() error {
-	if b.recoveredShort() {
+	if b.tailLost = b.recoveredShort(); b.tailLost {
 		earlier := b.doubtfulTail()
 		b.offsets.NoteRecoveredTail(rewind.Tail{
 			LogEnd: b.store.Appended().Load(), Epoch: int32(b.store.History().Last()),
@@ -41,47 +46,47 @@ func (b *Broker) lowerLostOffsets() error {
 		})
 	}
 	staticMaster := !b.cfg.Replication.Controller.Enabled && b.cfg.Replication.Role != Slave
-	if staticMaster || b.recoveredShort() || !b.offsets.Copied() { // a replica's copies are judged at its promotion
-		b.lowerOffsetsToEnds(b.startsWithLoss())
+	if staticMaster || b.tailLost || !b.offsets.Copied() { // a replica's copies are judged at its promotion
+		b.reportMoves(b.lowerOffsetsToEnds()...)
 	}
 	return b.offsets.Persist()
 }
 
-// recoveredShort reports whether a power cut or a repair may have shortened the CommitLog. A crash of the process alone loses nothing.
+// recoveredShort reports whether a power cut or a repair may have taken messages that consumers had read. A crash of the process alone
+// loses nothing. Nor does a power cut lose flushed records, unless the disk ignores fsync; an offset beyond its queue's end shows that.
 func (b *Broker) recoveredShort() bool {
 	r := b.store.Recovered()
-	return r.PowerLoss || r.Refusal
+	return r.Refusal || r.PowerLoss && (!r.FlushedReads || !b.offsets.Copied() && len(b.offsetsBeyondEnds()) > 0)
 }
 
-// startsWithLoss reports whether consumers may have read more than this store has, here or at another master.
-func (b *Broker) startsWithLoss() bool { return b.recoveredShort() || b.offsets.Copied() }
-
-// lowerOffsetsToEnds reports whether it has lowered any. It leaves out the expired queues of known topics, whose ends are raised to their
-// consumers instead. An unknown topic may be created by the next send.
+// lowerOffsetsToEnds lowers the offsets beyond the ends of their queues. It leaves out the expired queues of known topics, whose ends are
+// raised to their consumers instead. An unknown topic may be created by the next send.
 //
-// The end is right only if the queue has received no message since the offset was stored. RocketMQ and old releases continue a queue that has
-// lost its tail, and number an expired one from 0 again, without correcting any offset. Unchecked offsets therefore restart their queue. So do
-// checked ones in a queue that may be renumbered, unless a tail may be lost that is no longer than the rest of the queue.
-func (b *Broker) lowerOffsetsToEnds(tailLost bool) (lowered bool) {
-	beyond, checked := b.offsetsBeyondEnds(), b.offsets.Checked()
-	for queue, groups := range beyond {
-		end, highest := b.store.NextOffset(queue), slices.Max(slices.Collect(maps.Values(groups)))
-		first, _ := b.store.QueueBounds(queue.Topic, queue.ID)
-		renumbered := first == 0 && b.store.Begin() > 0 && (!tailLost || highest-end > end)
+// RocketMQ and old releases number an expired or recreated queue from 0 again, without correcting any offset. An unchecked offset of more
+// than twice the end shows that, and its queue is delivered from the start.
+func (b *Broker) lowerOffsetsToEnds() (moves []rewind.Move) {
+	checked := b.offsets.Checked()
+	for queue, groups := range b.offsetsBeyondEnds() {
+		target, reason := b.store.NextOffset(queue), rewind.BeyondEnd
+		if !checked && slices.Max(slices.Collect(maps.Values(groups))) > 2*target {
+			target, reason = 0, rewind.Renumbered
+		} else {
+			b.offsets.Cut(queue.Topic, queue.ID, target)
+		}
 		for consumers, offset := range groups {
-			logger := b.component("offset").With("consumer_group", consumers, "topic", queue.Topic, "queue", queue.ID, "offset", offset, "end", end)
-			if !checked || renumbered {
-				logger.Warn("lowering a consumer offset to 0, because other messages may have replaced those that the group has consumed")
-				b.offsets.ReturnTo(consumers, queue.Topic, queue.ID, 0)
-			} else {
-				logger.Warn("lowering a consumer offset to the end of its queue, which has lost its last messages")
-				b.offsets.Cut(queue.Topic, queue.ID, end)
-				b.offsets.ReturnTo(consumers, queue.Topic, queue.ID, end)
-			}
+			b.offsets.ReturnTo(consumers, queue.Topic, queue.ID, target)
+			moves = append(moves, rewind.Move{Group: consumers, Topic: queue.Topic, QueueID: queue.ID, From: offset, To: target, Reason: reason})
 		}
 	}
 	b.offsets.SetChecked(true)
-	return len(beyond) > 0
+	return moves
+}
+
+// reportMoves records an event for each move of a consumer.
+func (b *Broker) reportMoves(moves ...rewind.Move) {
+	for _, m := range moves {
+		b.events.Add(event.Event{Kind: event.ConsumerMoved, Replica: event.NoReplica, Reason: m.String()})
+	}
 }
 
 // offsetsBeyondEnds returns the offsets for lowerOffsetsToEnds, by queue and consumer group.
@@ -105,11 +110,13 @@ func (b *Broker) offsetsBeyondEnds() map[consumequeue.Key]map[string]int64 {
 }
 
 // lowerCopiedOffsets precedes the first record of an epoch, because the offsets may be copies of a RocketMQ master's.
-func (b *Broker) lowerCopiedOffsets(tailLost bool) {
+func (b *Broker) lowerCopiedOffsets() []rewind.Move {
 	b.logUnlowered(b.light.LowerOffsets())
-	if b.lowerOffsetsToEnds(tailLost) {
+	moves := b.lowerOffsetsToEnds()
+	if len(moves) > 0 {
 		b.logUnlowered(b.offsets.Persist())
 	}
+	return moves
 }
 
 // BeginEpoch makes a replica lower its offsets where the new master has lowered its own. A copy of the master's could come too late:
@@ -118,7 +125,8 @@ func (l followedLog) BeginEpoch(e ha.EpochEntry) error {
 	if b := l.broker; l.Appended().Load() > 0 && b.offsetsInDoubt() {
 		err := l.Store.ReadyToAppend() // a replica does not count the offsets of the records that it receives
 		if b.logUnlowered(err); err == nil {
-			b.lowerCopiedOffsets(false)
+			lowered := b.lowerCopiedOffsets() // no events: a replica that catches up has valid offsets beyond its ends, and copies them again
+			b.component("offset").Info("checked the consumer offsets before a new epoch", "epoch", e.Epoch, "lowered", len(lowered))
 		}
 	}
 	return l.Store.BeginEpoch(e)
@@ -147,30 +155,34 @@ func (b *Broker) markReplica() {
 
 // rewindAtStart prepares a static master for consumers that have read more than it has.
 func (b *Broker) rewindAtStart() {
-	if b.startsWithLoss() || b.justRestored() {
-		b.offsets.NoteLoss(rewind.Loss{LogEnd: b.store.Appended().Load()})
-		b.expectRewinds()
+	switch {
+	case b.justRestored():
+		b.expectRewinds(causeRestored)
+	case b.tailLost:
+		b.expectRewinds(causeShortened)
+	case b.offsets.Copied():
+		b.expectRewinds("this broker was a replica, or has copied its consumer offsets from one")
 	}
 }
 
-// rewindAfterElection prepares an elected master for consumers that have read more than it has. With one required copy, any election
-// may follow a power cut of the last master. The groups with an offset are always checked then. The others are checked only if a member
-// may have had one, because moving them back repeats all that they have read since.
+// rewindAfterElection prepares an elected master for consumers that have read more than it has. A fenced election compares the logs of
+// enough members, so it loses such a message only if every required copy is gone.
 func (b *Broker) rewindAfterElection(v group.View, led ha.MasterEpoch) {
 	b.rewinds.Reset()
-	tail, begun, end := b.doubtfulTail(), b.store.History().Last(), b.store.Appended().Load()
+	b.reportMoves(b.lowerCopiedOffsets()...)
+	tail, begun := b.doubtfulTail(), b.store.History().Last()
 	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
-	shortened := tail != nil && (tail.Repaired || oneCopy || begun == v.Epoch) // an unfenced master can resume without an election
-	lost := begun < v.LossyEpoch && v.Epoch > 1 || shortened || b.justRestored()
-	if lost || oneCopy && begun > 0 && led != begun && b.memberLostTail(begun) {
-		b.offsets.NoteLoss(rewind.Loss{LogEnd: end})
+	switch {
+	case b.justRestored():
+		b.expectRewinds(causeRestored)
+	case begun < v.LossyEpoch && v.Epoch > 1:
+		b.expectRewinds("the election was unclean or unfenced")
+	case tail != nil && (tail.Repaired || oneCopy || begun == v.Epoch): // an unfenced master can resume without an election
+		b.expectRewinds(causeShortened)
+	case oneCopy && begun > 0 && led != begun && b.memberLostTail(begun):
+		b.expectRewinds("one copy was required, and a power cut or a repair may have shortened another member's CommitLog")
 	}
 	b.ledEpoch.Store(int32(v.Epoch))
-	doubtful := lost || oneCopy || begun < v.LossyEpoch
-	b.lowerCopiedOffsets(doubtful)
-	if doubtful {
-		b.expectRewinds()
-	}
 }
 
 // doubtfulTail returns the CommitLog's end if a power cut or a repair has left it, and no master has continued it since. Otherwise it is nil.
@@ -188,31 +200,35 @@ func (b *Broker) lostTailRuntime(table map[string]string) {
 	}
 }
 
-// memberLostTail reports whether the master of an epoch may have lost its tail. It has not if its process still runs, or if all
-// members respond and none has a doubtful tail.
+// memberLostTail reports whether the master of an epoch may have lost its tail: its process has ended, and a member reports a doubtful
+// tail. A member that does not respond is no evidence, because members are often away for maintenance.
 func (b *Broker) memberLostTail(epoch ha.MasterEpoch) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), lostTailWait)
 	defer cancel()
-	members, incomplete := b.peers.Census(ctx)
 	var doubted, running atomic.Bool
 	var asked sync.WaitGroup
-	for _, addr := range members {
+	for _, addr := range b.peers.Members(ctx) {
 		asked.Go(func() {
 			switch runtime, err := peerlog.Runtime(ctx, b.outgoing, addr); {
 			case runtime[ledEpochKey] == strconv.Itoa(int(epoch)):
 				running.Store(true)
 				cancel()
-			case err != nil, runtime[lostTailKey] != "false": // release 0.3 does not report it
+			case runtime[lostTailKey] == "true":
 				doubted.Store(true)
+			case err != nil && !running.Load():
+				b.component("offset").Info("cannot ask a member whether it has lost messages; assuming that it has not", "remote_addr", addr, "error", err)
 			}
 		})
 	}
 	asked.Wait()
-	return !running.Load() && (doubted.Load() || incomplete != nil)
+	return doubted.Load() && !running.Load()
 }
 
-// expectRewinds runs before a master's first append, once the ends of expired queues are raised.
-func (b *Broker) expectRewinds() {
+// expectRewinds records a possible loss. It runs before a master's first append, once the ends of expired queues are raised.
+func (b *Broker) expectRewinds(cause string) {
+	end := b.store.Appended().Load()
+	b.component("offset").Warn("consumers may have read messages that this master lacks; it moves them back at their next pull", "cause", cause, "log_end", end)
+	b.offsets.NoteLoss(rewind.Loss{LogEnd: end})
 	b.offsets.ExpectRewinds(b.resumedEnd)
 	if b.justRestored() {
 		b.expectRestoredConsumers()

@@ -43,6 +43,7 @@ const (
 	WritesStopped   = "writes-stopped" // disk full, write error
 	WritesContinued = "writes-continued"
 	UnreadRemoved   = "unread-removed"  // retention takes what groups have not consumed
+	ConsumerMoved   = "consumer-moved"  // Reason names the consumer group, its queue, both offsets and the cause
 	Undeliverable   = "undeliverable"   // a stored message was parked, dead-lettered without retries, or lost to retention
 	Repaired        = "repaired"        // the damage in Reason, with the copy of the member at Addr
 	LossAccepted    = "loss-accepted"   // an operator gave up the damaged messages in Reason
@@ -56,7 +57,7 @@ const NoReplica = -1
 // Bounds of the log.
 const (
 	eventsMax      = 1024
-	reasonBytesMax = 256
+	reasonBytesMax = 640 // room for the longest names of a consumer group and a topic
 	persistEvery   = 5 * time.Second
 	fileName       = "events.json"
 )

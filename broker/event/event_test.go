@@ -116,7 +116,7 @@ func TestALongReasonIsCutBetweenCharacters(t *testing.T) {
 	l.Add(Event{Kind: WritesStopped, Reason: strings.Repeat("é", reasonBytesMax)})
 	all, _ := l.List(0, 1)
 	require.LessOrEqual(t, len(all[0].Reason), reasonBytesMax)
-	require.Equal(t, strings.Repeat("é", 126)+"…", all[0].Reason)
+	require.Equal(t, strings.Repeat("é", 318)+"…", all[0].Reason)
 	l.Add(Event{Kind: WritesStopped, Reason: "fenced\nlease expired"})
 	all, _ = l.List(1, 1)
 	require.Equal(t, "fenced; lease expired", all[0].Reason)

@@ -28,7 +28,9 @@ func TestBroadcastResetAppliesOnlyToNotifiedClients(t *testing.T) {
 	for name, event := range map[string]func(*Table){
 		"a lost tail": func(table *Table) { table.NoteLoss(rewind.Loss{}) },
 		"a deleted topic": func(table *Table) {
-			table.Roster().ExpectUnknown()
+			table.Roster().Adopt([]rewind.Entry{
+				{Reader: rewind.Reader{Topic: "T", Group: "g", Client: "closed"}}, {Reader: rewind.Reader{Topic: "T", Group: "g", Client: "open"}},
+			})
 			table.RemoveTopic("T")
 		},
 	} {

@@ -27,7 +27,7 @@ func (t *Table) NoteRecoveredTail(tail rewind.Tail) {
 // RecoveredTail returns what this broker has last noted, or nil.
 func (t *Table) RecoveredTail() *rewind.Tail { return t.tail.Load() }
 
-// RecentLoss returns the loss with the lowest CommitLog offset within rewindPeriod.
+// RecentLoss returns the loss with the lowest CommitLog offset within rewind.ContactPeriod.
 func (t *Table) RecentLoss() (lowest rewind.Loss, found bool) {
 	all := t.losses.Load()
 	if all == nil {
@@ -44,7 +44,7 @@ func (t *Table) RecentLoss() (lowest rewind.Loss, found bool) {
 	return lowest, found
 }
 
-// NewestLossTime returns the Time of the last loss within rewindPeriod, or 0.
+// NewestLossTime returns the Time of the last loss within rewind.ContactPeriod, or 0.
 func (t *Table) NewestLossTime() int64 {
 	if all := t.recentLosses(); len(all) > 0 {
 		return all[len(all)-1].Time
@@ -55,7 +55,7 @@ func (t *Table) NewestLossTime() int64 {
 // expired also holds for a loss far in the future, which a wrong clock has recorded.
 func (t *Table) expired(l rewind.Loss) bool {
 	age := t.now().UnixMilli() - l.Time
-	return max(age, -age) > rewindPeriod.Milliseconds()
+	return max(age, -age) > rewind.ContactPeriod.Milliseconds()
 }
 
 func (t *Table) recentLosses() []rewind.Loss {

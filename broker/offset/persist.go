@@ -12,7 +12,11 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-const fileName = "consumerOffset.json"
+const (
+	fileName = "consumerOffset.json"
+	// never is the start of the year 9999 in Unix milliseconds. JSON tools would round a larger number.
+	never = 253_370_764_800_000
+)
 
 // Content is consumerOffset.json and the body of GET_ALL_CONSUMER_OFFSET (RocketMQ ConsumerOffsetSerializeWrapper). Keys of
 // OffsetTable are topic@group.
@@ -26,9 +30,9 @@ type Content struct {
 	Resent map[string]map[int32][]protocol.OffsetRange `json:"resent,omitempty" keys:"quoted"`
 	// PendingRewinds, a Quorate extension, are the ends of queues that may have lost their tails. See Table.ExpectRewinds.
 	PendingRewinds map[string]map[int32]int64 `json:"pendingRewinds,omitempty" keys:"quoted"`
-	// RewindsExpire is when PendingRewinds are forgotten, in Unix milliseconds.
+	// RewindsExpire is written only for release 0.4, which ignores RewindsLast without it.
 	RewindsExpire int64 `json:"rewindsExpire,omitempty"`
-	// RewindsLast means that PendingRewinds do not expire.
+	// RewindsLast means that PendingRewinds follow a loss. Release 0.4 also writes them after other elections; those are ignored.
 	RewindsLast bool `json:"rewindsLast,omitempty"`
 	// Readers, a Quorate extension, are the entries of Table.Roster.
 	Readers []rewind.Entry `json:"readers,omitempty"`
@@ -58,8 +62,8 @@ func (t *Table) Content() Content {
 		}
 	}
 	c.PendingResets = byKey(t.resets)
-	if len(t.rewinds) > 0 && !t.rewindsExpired() {
-		c.PendingRewinds, c.RewindsExpire, c.RewindsLast = byKey(t.rewinds), t.rewindsExpire.UnixMilli(), t.lasting.Load()
+	if len(t.rewinds) > 0 {
+		c.PendingRewinds, c.RewindsExpire, c.RewindsLast = byKey(t.rewinds), never, true
 	}
 	return c
 }

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"math"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/names"
@@ -15,17 +14,11 @@ import (
 // pulled from there or earlier. A pull that continues from a later offset without having done so has its position from the lost tail.
 // The ends are stored and replicated with the offsets, so they outlast a restart and a failover.
 
-// rewindPeriod is how long a loss counts as recent, and how long the ends are remembered after an election without a known loss.
-const rewindPeriod = rewind.ContactPeriod
-
 // Roster is stored and replicated with the offsets.
 func (t *Table) Roster() *rewind.Roster { return t.roster }
 
-// EnterReaders adds a topic's consumers to the Roster, and reports whether it may have any.
-func (t *Table) EnterReaders(topic string) bool {
-	t.roster.EnterUnknown(topic)
-	return t.enterReaders(rewind.Topics{topic: true})
-}
+// EnterReaders adds a topic's consumers to the Roster, and reports whether it has any.
+func (t *Table) EnterReaders(topic string) bool { return t.enterReaders(rewind.Topics{topic: true}) }
 
 func (t *Table) enterReaders(topics rewind.Topics) bool {
 	var groups []rewind.Reader
@@ -44,18 +37,8 @@ func (t *Table) enterReaders(topics rewind.Topics) bool {
 	return t.roster.EnterReaders(topics, groups)
 }
 
-// RewindsLast reports whether some group has yet to pull after a loss. The ends then do not expire.
-func (t *Table) RewindsLast() bool { return t.rewinding.Load() && t.lasting.Load() }
-
-// rewindsExpired needs mu.
-func (t *Table) rewindsExpired() bool { return !t.lasting.Load() && t.now().After(t.rewindsExpire) }
-
-// replaceRewinds starts a new period. It needs mu.
-func (t *Table) replaceRewinds(ends map[resetKey]int64) {
-	_, lost := t.RecentLoss()
-	t.lasting.Store(lost || t.lasting.Load() && len(t.rewinds) > 0)
-	t.rewinds, t.rewindsExpire = ends, t.now().Add(rewindPeriod)
-}
+// RewindsLast reports whether some group has yet to pull after a loss.
+func (t *Table) RewindsLast() bool { return t.rewinding.Load() }
 
 // Copied reports whether the table has taken a master's offsets since the last ExpectRewinds, also before a restart. A static master
 // with such a table is a replica that was promoted by hand.
@@ -93,7 +76,6 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 		}
 		ends[resetKey{group, topic, id}] = at
 	})
-	t.expireRewinds()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for key, at := range ends {
@@ -103,7 +85,7 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 			delete(ends, key)
 		}
 	}
-	t.replaceRewinds(ends)
+	t.rewinds = ends
 	t.rewinding.Store(len(ends) > 0)
 	if t.copied.Swap(false) || len(ends) > 0 {
 		t.changes.Add(1)
@@ -112,15 +94,11 @@ func (t *Table) ExpectRewinds(end func(topic string, queueID int32) (int64, bool
 
 // ExpectRewind remembers an end for one group, unless it has a lower one. A later ExpectRewinds keeps it.
 func (t *Table) ExpectRewind(group, topic string, queueID int32, end int64) {
-	t.expireRewinds()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	key := resetKey{group, topic, queueID}
 	if earlier, ok := t.rewinds[key]; ok && earlier <= end {
 		return
-	}
-	if len(t.rewinds) == 0 {
-		t.replaceRewinds(map[resetKey]int64{})
 	}
 	t.rewinds[key] = end
 	t.rewinding.Store(true)
@@ -133,7 +111,6 @@ func (t *Table) ReturnTo(group, topic string, queueID int32, offset int64) {
 		t.resent.truncate(topic, queueID, offset)
 	} else {
 		t.ExpectRewind(group, topic, queueID, offset)
-		t.lasting.Store(true)
 	}
 	t.mu.Lock()
 	if key := (resetKey{group, topic, queueID}); t.resets[key] > offset {
@@ -157,13 +134,9 @@ func (t *Table) storedEnd(group, topic string, queueID int32) (end int64, ok boo
 		return 0, false
 	}
 	t.mu.RLock()
+	defer t.mu.RUnlock()
 	end, ok = t.rewinds[resetKey{group, topic, queueID}]
-	expired := t.rewindsExpired()
-	t.mu.RUnlock()
-	if expired {
-		t.expireRewinds()
-	}
-	return end, ok && !expired
+	return end, ok
 }
 
 // adoptRewinds replaces the remembered ends of the groups and topics that c lists.
@@ -179,16 +152,12 @@ func (t *Table) adoptRewinds(c *Content) (changed bool) {
 	for key, ends := range c.PendingRewinds {
 		topic, group, _ := strings.Cut(key, "@")
 		for id, end := range ends {
-			if _, ok := c.OffsetTable[key][id]; ok && end >= 0 {
+			if _, ok := c.OffsetTable[key][id]; ok && end >= 0 && c.RewindsLast {
 				rewinds[resetKey{group, topic, id}] = end
 			}
 		}
 	}
-	if c.RewindsExpire > 0 {
-		changed = t.lasting.Swap(c.RewindsLast) != c.RewindsLast
-		t.rewindsExpire = time.UnixMilli(min(c.RewindsExpire, t.now().Add(rewindPeriod).UnixMilli())) // the writer's clock may be ahead
-	}
-	changed, t.rewinds = changed || !maps.Equal(rewinds, t.rewinds), rewinds
+	changed, t.rewinds = !maps.Equal(rewinds, t.rewinds), rewinds
 	t.rewinding.Store(len(rewinds) > 0)
 	return changed
 }
@@ -249,14 +218,5 @@ func (t *Table) forgetStoredEnd(group, topic string, queueID int32) {
 			t.changes.Add(1)
 		}
 		t.rewinding.Store(len(t.rewinds) > 0)
-	}
-}
-
-func (t *Table) expireRewinds() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.rewindsExpired() { // unless ExpectRewinds has been called again
-		t.rewinds = nil
-		t.rewinding.Store(false)
 	}
 }

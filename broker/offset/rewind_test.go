@@ -7,23 +7,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRewindEndsWithAPullAResetOrItsPeriod(t *testing.T) {
+func TestRewindEndsWithAPullOrAReset(t *testing.T) {
 	for name, c := range map[string]struct {
 		event   func(table *Table, now *time.Time)
 		rewinds bool
 	}{
-		"a stale commit":     {func(table *Table, _ *time.Time) { table.Commit("g", "t", 0, 30) }, true},
-		"a lost response":    {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, 30) }, true},
-		"a pull from -1":     {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, -1) }, true},
-		"another group":      {func(table *Table, _ *time.Time) { table.Rewind("other", "t", 0, 20) }, true},
-		"a pull at the end":  {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, 20) }, false},
-		"a reset":            {func(table *Table, _ *time.Time) { table.SetReset("g", "t", 0, 30) }, false},
-		"a clone":            {func(table *Table, _ *time.Time) { table.overwrite("g", "t", 0, 30) }, false},
-		"a seeded offset":    {func(table *Table, _ *time.Time) { table.Set("g", "t", 0, 0) }, true},
-		"POP":                {func(table *Table, _ *time.Time) { table.Set("g", "t", 0, 30) }, false},
-		"POP advances":       {func(table *Table, _ *time.Time) { table.Replace("g", "t", 0, 10, 30) }, false},
-		"a deleted group":    {func(table *Table, _ *time.Time) { table.RemoveGroup("g") }, false},
-		"the period is over": {func(_ *Table, now *time.Time) { *now = now.Add(rewindPeriod + time.Second) }, false},
+		"a stale commit":    {func(table *Table, _ *time.Time) { table.Commit("g", "t", 0, 30) }, true},
+		"a lost response":   {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, 30) }, true},
+		"a pull from -1":    {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, -1) }, true},
+		"another group":     {func(table *Table, _ *time.Time) { table.Rewind("other", "t", 0, 20) }, true},
+		"a pull at the end": {func(table *Table, _ *time.Time) { table.Rewind("g", "t", 0, 20) }, false},
+		"a reset":           {func(table *Table, _ *time.Time) { table.SetReset("g", "t", 0, 30) }, false},
+		"a clone":           {func(table *Table, _ *time.Time) { table.overwrite("g", "t", 0, 30) }, false},
+		"a seeded offset":   {func(table *Table, _ *time.Time) { table.Set("g", "t", 0, 0) }, true},
+		"POP":               {func(table *Table, _ *time.Time) { table.Set("g", "t", 0, 30) }, false},
+		"POP advances":      {func(table *Table, _ *time.Time) { table.Replace("g", "t", 0, 10, 30) }, false},
+		"a deleted group":   {func(table *Table, _ *time.Time) { table.RemoveGroup("g") }, false},
+		"a day later":       {func(_ *Table, now *time.Time) { *now = now.Add(24 * time.Hour) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.UnixMilli(1_700_000_000_000)
@@ -84,9 +84,16 @@ func TestRewindsAreStoredAndCopiedWithTheOffsets(t *testing.T) {
 	require.False(t, promoted.Copied())
 	require.True(t, rewinds(promoted, "g"), "the earlier end stays")
 	require.False(t, rewinds(promoted, "other"))
+}
 
-	now = now.Add(rewindPeriod + time.Second)
-	require.False(t, rewinds(reopen(replicaFiles), "g"))
+func TestRewindsWithoutAKnownLossAreNotAdopted(t *testing.T) {
+	for lasting, want := range map[string]bool{"true": true, "false": false} {
+		table := NewTable(&memFiles{content: map[string][]byte{}}, 1, time.Now)
+		_, err := table.Adopt([]byte(`{"offsetTable":{"t@g":{"0":5}},"pendingRewinds":{"t@g":{"0":10}},"rewindsExpire":1,"rewindsLast":`+lasting+`}`), false)
+		require.NoError(t, err)
+		_, moved := table.Rewind("g", "t", 0, 110)
+		require.Equal(t, want, moved)
+	}
 }
 
 func TestPopEndsTheRewindOfARecreatedTopicFromAToolsOffset(t *testing.T) {

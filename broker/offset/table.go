@@ -33,15 +33,13 @@ type Table struct {
 	progress map[string]map[string]*progress // topic → group
 	resets   map[resetKey]int64
 
-	rewinds       map[resetKey]int64 // see ExpectRewinds
-	rewindsExpire time.Time
-	rewinding     atomic.Bool // false if rewinds is empty
-	lasting       atomic.Bool // see RewindsLast
-	roster        *rewind.Roster
-	copied        atomic.Bool                   // see Copied
-	checked       atomic.Bool                   // see Checked
-	tail          atomic.Pointer[rewind.Tail]   // see RecoveredTail
-	losses        atomic.Pointer[[]rewind.Loss] // see NoteLoss
+	rewinds   map[resetKey]int64 // see ExpectRewinds
+	rewinding atomic.Bool        // false if rewinds is empty
+	roster    *rewind.Roster
+	copied    atomic.Bool                   // see Copied
+	checked   atomic.Bool                   // see Checked
+	tail      atomic.Pointer[rewind.Tail]   // see RecoveredTail
+	losses    atomic.Pointer[[]rewind.Loss] // see NoteLoss
 
 	resent resentRanges
 
@@ -78,7 +76,8 @@ type queue struct{ committed, pulled atomic.Int64 }
 func NewTable(files Files, versionStep int64, now func() time.Time) *Table {
 	t := &Table{
 		files: files, now: now, step: max(versionStep, 1),
-		progress: map[string]map[string]*progress{}, resets: map[resetKey]int64{}, foreign: map[string]map[int32]int64{},
+		progress: map[string]map[string]*progress{}, resets: map[resetKey]int64{}, rewinds: map[resetKey]int64{},
+		foreign: map[string]map[int32]int64{},
 	}
 	t.roster = rewind.NewRoster(now, func() { t.changes.Add(1) })
 	t.version.Store(&protocol.DataVersion{Timestamp: now().UnixMilli()})
@@ -346,12 +345,9 @@ func (p *progress) offsets() map[int32]int64 {
 }
 
 // RemoveTopic forgets all progress on a topic and its lite topics, pending resets included. Their consumers start at 0 if it is created again.
-func (t *Table) RemoveTopic(topic string) {
-	t.roster.EnterUnknown(topic)
-	t.RemoveTopics([]string{topic})
-}
+func (t *Table) RemoveTopic(topic string) { t.RemoveTopics([]string{topic}) }
 
-// RemoveTopics is RemoveTopic for the consumers that the table knows. It reports whether the topics have any.
+// RemoveTopics is RemoveTopic for several topics. It reports whether they have any known consumer.
 func (t *Table) RemoveTopics(all []string) (read bool) {
 	topics := rewind.TopicsOf(all...)
 	for _, topic := range all {

@@ -129,10 +129,11 @@ type Deps struct {
 	// StillLeads blocks until it is proved that no successor existed when it was called, and reports whether it was. Under early
 	// election a lease is no such proof. nil: Leads is enough.
 	StillLeads func(ctx context.Context) bool
-	Quotas     *quota.Table    // nil: no limits
-	Logical    *logical.Queues // nil: every topic is read as an ordinary one
-	Rewinds    *rewind.Guard   // nil: no consumer is moved back from a lost tail
-	BrokerName string          // of this replica group; Rewinds needs it
+	Quotas     *quota.Table         // nil: no limits
+	Logical    *logical.Queues      // nil: every topic is read as an ordinary one
+	Rewinds    *rewind.Guard        // nil: no consumer is moved back from a lost tail
+	Moved      func(...rewind.Move) // records the moves of consumers; nil: nothing is recorded
+	BrokerName string               // of this replica group; Rewinds needs it
 	Logger     *slog.Logger
 }
 

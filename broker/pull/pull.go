@@ -53,10 +53,11 @@ type op struct {
 
 	liteQueue string // the LMQ that is read in place of the topic, which is its parent
 
-	passedOn    bool // by a drained broker, to this one, which is no master yet
-	proxiedJava bool // a Java client pulls through a proxy or a drained broker
-	rewound     bool // the response moves the consumer back from a lost tail
-	recreated   bool // or from a deleted topic; rewound is then set too
+	passedOn    bool          // by a drained broker, to this one, which is no master yet
+	proxiedJava bool          // a Java client pulls through a proxy or a drained broker
+	rewound     bool          // the response moves the consumer back from a lost tail
+	recreated   bool          // or from a deleted topic; rewound is then set too
+	reason      rewind.Reason // of this broker's Guard, for a rewound consumer
 	origin      rewind.Forwarded
 
 	filter filter.Tags

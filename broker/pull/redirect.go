@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )
@@ -63,14 +64,41 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 		consumed = v.CommitOffset
 	}
 	if target, ok, err = h.deps.Rewinds.Pull(c, v.QueueOffset, consumed); ok {
-		o.rewound, o.recreated = true, h.deps.Rewinds.Recreated(c)
-		h.deps.Logger.Warn("moving a consumer back, because its offset may predate a reset, a deletion or a loss of messages",
-			"consumer_group", o.group.Name, "topic", o.topic.Name, "queue_id", v.QueueID, "offset", v.QueueOffset, "next_offset", target)
+		o.rewound, o.recreated, o.reason = true, h.deps.Rewinds.Recreated(c), h.deps.Rewinds.Reason(c)
 		h.deps.Rewinds.NotePull(c, target)
 	} else if err == nil {
 		h.deps.Rewinds.NotePull(c, v.QueueOffset)
 	}
 	return target, ok, err
+}
+
+// reportMove records a response that changes the consumer's position. A consumer that only looks for its start is left out. So are tools,
+// and the parts of a static queue that another replica group holds, which records their moves itself.
+func (o *op) reportMove() {
+	if o.reply.Code != protocol.PullOffsetMoved {
+		return
+	}
+	d, p := &o.h.deps, &o.place
+	m := rewind.Move{Group: o.group.Name, Topic: o.topic.Name, QueueID: o.view.QueueID, From: o.view.QueueOffset, To: o.result.NextBegin, Reason: o.reason}
+	starts := m.From < 0 || m.From == 0 && d.Progress.Query(m.Group, m.Topic, m.QueueID) < 0
+	if d.Moved == nil || starts || m.Group == names.ResentGroup || p.queue != nil && p.item().Broker != o.topic.Mapping.Broker {
+		return
+	}
+	if p.queue != nil {
+		m.QueueID, m.From = p.id, p.offset
+	}
+	switch {
+	case m.From == m.To:
+		return
+	case o.rewound:
+	case o.reply.Remark == store.OffsetReset.String():
+		m.Reason = rewind.Reset
+	case m.From < m.To:
+		m.Reason = rewind.Expired
+	default:
+		m.Reason = rewind.BeyondEnd
+	}
+	d.Moved(m)
 }
 
 // lookUpLostTail reads the archive.

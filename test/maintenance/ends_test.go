@@ -475,7 +475,7 @@ func TestEndsOfQueuesWithRecordsAreNeverRepairedButReported(t *testing.T) {
 		g.Stop(0)
 		g.Start(0)
 		require.EqualValues(g, 5, g.send(1))
-		require.Equal(g, "0", g.offset(0, "cg"), "the queue may have been numbered again, so the group skips none of it")
+		require.Equal(g, "5", g.offset(0, "cg"))
 	})
 }
 
@@ -512,7 +512,7 @@ func TestEndsDoNotKeepAReplicaFromARestartedMaster(t *testing.T) {
 	})
 }
 
-func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.T) {
+func TestOffsetBeyondAYoungQueueRestartsItOnlyIfItShowsARenumbering(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		promoted bool
@@ -520,10 +520,12 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 		offset   int64
 		want     string
 	}{
-		{"killed", false, false, 22, "0"},
+		{"killed", false, false, 22, "20"},
+		{"killed far beyond", false, false, 500, "20"},
 		{"promoted", true, false, 22, "20"},
-		{"promoted far beyond", true, false, 500, "0"},
-		{"promoted with offsets that no master has checked", true, true, 22, "0"},
+		{"promoted far beyond", true, false, 500, "20"},
+		{"promoted with offsets that no master has checked", true, true, 22, "20"},
+		{"promoted with such offsets far beyond", true, true, 500, "0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			endsRun(t, endsStatic, func(g *endsGroup) {
@@ -544,7 +546,7 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 					require.Equal(g, fmt.Sprint(c.offset), g.offset(node, "cg"))
 					g.Stop(1)
 					if c.foreign {
-						g.writeOffsets(1, `{"offsetTable":{"T@cg":{0:22},"T@near":{0:21}},"copiedFromMaster":true}`)
+						g.writeOffsets(1, fmt.Sprintf(`{"offsetTable":{"T@cg":{0:%d},"T@near":{0:21}},"copiedFromMaster":true}`, c.offset))
 					}
 					maps.Copy(g.Nodes[1].Keys, cluster.Keys{"brokerRole": "ASYNC_MASTER", "brokerId": "0", "inSyncReplicas": "1"})
 					g.Start(1)
@@ -559,15 +561,37 @@ func TestOffsetBeyondAYoungQueueRestartsItOnlyIfNoLostTailExplainsIt(t *testing.
 	}
 }
 
-func TestUncheckedOffsetBeyondTheEndRestartsItsQueue(t *testing.T) {
+func TestOffsetJustBeyondTheEndRepeatsNothingAfterACleanRestart(t *testing.T) {
+	for name, before := range map[string]func(g *endsGroup){
+		"restart":          func(*endsGroup) {},
+		"upgrade from 0.3": func(g *endsGroup) { g.writeOffsets(0, `{"offsetTable":{"T@cg":{0:201}}}`) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			endsRun(t, endsAlone, func(g *endsGroup) {
+				g.expire()
+				g.send(200)
+				g.commit(201)
+				g.Stop(0)
+				before(g)
+				g.Start(0)
+				require.Equal(g, "200", g.offset(0, "cg"))
+				require.Contains(g, g.Nodes[0].Log(), "consumer group cg, topic T, queue 0: from offset 201 to 200")
+				g.send(5)
+				require.Equal(g, 5, g.pull(0, 201))
+			})
+		})
+	}
+}
+
+func TestUncheckedOffsetFarBeyondTheEndRestartsItsQueue(t *testing.T) {
 	for name, c := range map[string]struct {
 		expired  int
 		more     string
 		position int64 // of a running consumer
 	}{
-		"running consumer":      {position: 22},
-		"expired first entries": {expired: 5, position: 22},
-		"pending reset":         {more: `,"pendingResets":{"T@cg":{"0":22}}`},
+		"running consumer":      {position: 42},
+		"expired first entries": {expired: 5, position: 42},
+		"pending reset":         {more: `,"pendingResets":{"T@cg":{"0":42}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			endsRun(t, endsAlone, func(g *endsGroup) {
@@ -577,7 +601,7 @@ func TestUncheckedOffsetBeyondTheEndRestartsItsQueue(t *testing.T) {
 				}
 				g.send(20 - c.expired)
 				g.Stop(0)
-				g.writeOffsets(0, `{"offsetTable":{"T@cg":{0:22}}`+c.more+`}`)
+				g.writeOffsets(0, `{"offsetTable":{"T@cg":{0:42}}`+c.more+`}`)
 				g.Start(0)
 				g.send(15)
 				time.Sleep(time.Hour) // fake time
@@ -588,7 +612,7 @@ func TestUncheckedOffsetBeyondTheEndRestartsItsQueue(t *testing.T) {
 	}
 }
 
-// startPairUnchecked leaves the replica running, and the master stopped. Both have the unchecked offset 22 in a queue of 20 messages.
+// startPairUnchecked leaves the replica running, and the master stopped. Both have the unchecked offset 42 in a queue of 20 messages.
 func (g *endsGroup) startPairUnchecked() {
 	g.Helper()
 	g.send(20)
@@ -596,8 +620,8 @@ func (g *endsGroup) startPairUnchecked() {
 	for id := range g.Nodes {
 		g.Stop(id)
 	}
-	g.writeOffsets(1, `{"offsetTable":{"T@cg":{0:22}},"copiedFromMaster":true}`)
-	g.writeOffsets(0, `{"offsetTable":{"T@cg":{0:22}}}`)
+	g.writeOffsets(1, `{"offsetTable":{"T@cg":{0:42}},"copiedFromMaster":true}`)
+	g.writeOffsets(0, `{"offsetTable":{"T@cg":{0:42}}}`)
 	g.Start(1)
 }
 
@@ -622,7 +646,7 @@ func TestReplicaLowersUncheckedOffsetsBeforeANewEpoch(t *testing.T) {
 		g.Start(0)
 		cluster.Wait(g, func() bool { return g.SendTo(0, "T", "x", "").Code == int32(protocol.Success) })
 		g.dispatched()
-		require.Contains(g, g.Nodes[1].Log(), "lowering a consumer offset to 0")
+		require.Contains(g, g.Nodes[1].Log(), "lowered=1")
 		require.Equal(g, "0", g.offset(1, "cg"))
 	})
 }
@@ -636,7 +660,7 @@ func TestReplicaLowersACheckedOffsetBeforeANewEpoch(t *testing.T) {
 		g.Start(0)
 		cluster.Wait(g, func() bool { return g.SendTo(0, "Filler", "x", "").Code == int32(protocol.Success) })
 		g.send(15)
-		require.Contains(g, g.Nodes[1].Log(), "lowering a consumer offset to the end")
+		require.Contains(g, g.Nodes[1].Log(), "lowered=1")
 		time.Sleep(time.Hour) // fake time
 		require.Equal(g, 15, g.pull(0, 22), "a running consumer returns to the former end")
 	})

@@ -10,30 +10,31 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-func TestAnElectedReplicaLearnsOfItsMastersPowerCut(t *testing.T) {
-	t.Run("at once", func(t *testing.T) { testElectionAfterPowerCut(t, func(g *group, old int) { g.Start(old) }) })
+func TestAnElectedReplicaLearnsOfItsMastersRepair(t *testing.T) {
+	t.Run("at once", func(t *testing.T) { testElectionAfterRepair(t, func(g *group, old int) { g.Start(old) }) })
 	t.Run("after another restart", func(t *testing.T) {
-		testElectionAfterPowerCut(t, func(g *group, old int) {
+		testElectionAfterRepair(t, func(g *group, old int) {
 			replicas := g.running()
 			for _, id := range replicas {
 				g.Stop(id)
 			}
 			g.Start(old)
 			g.Stop(old)
-			for _, id := range append(replicas, old) {
+			for _, id := range append([]int{old}, replicas...) {
 				g.Start(id)
 			}
 		})
 	})
 }
 
-func testElectionAfterPowerCut(t *testing.T, start func(g *group, old int)) {
+func testElectionAfterRepair(t *testing.T, start func(g *group, old int)) {
 	t.Helper()
 	runControlled(t, cluster.Keys{"inSyncReplicas": "1", "flushDiskType": "ASYNC_FLUSH"}, func(g *group) {
 		g.send(3)
 		g.restart()
 		old := g.Leader()
-		g.awaitEqual()
+		g.commit("running", 3)
+		time.Sleep(10 * time.Second) // fake time; the replicas copy the offset
 		checkpoint, ends := g.Nodes[old].ReadFile("checkpoint"), g.Nodes[old].ReadFile("quorate-queue-ends")
 		g.send(5)
 		g.awaitEqual()
@@ -41,14 +42,22 @@ func testElectionAfterPowerCut(t *testing.T, start func(g *group, old int)) {
 		g.writeFile(old, "checkpoint", checkpoint)
 		g.writeFile(old, "quorate-queue-ends", ends)
 		g.loseFrom(old, g.offsets[g.sent[5]])
+		g.markRepaired(old)
 		start(g, old)
 		g.settle()
 		master := g.Leader()
 		require.NotEqual(g, old, master)
 		g.send(10)
 		cluster.Wait(g, func() bool { return len(g.Bodies(master, "T")) == 18 })
+		g.requireRewound(master)
 		g.requireUnknownRewound(master)
 	})
+}
+
+// markRepaired leaves a stopped member as an operator does who has repaired its store after a refused start.
+func (g *group) markRepaired(id int) {
+	g.Helper()
+	g.writeFile(id, "quorate-refused", []byte(`{"file":"00000000000000000000","offset":0,"reason":"damaged record","powerLoss":true}`))
 }
 
 func TestACleanStopMovesNoConsumerWithoutAnOffset(t *testing.T) {

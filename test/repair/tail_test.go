@@ -420,48 +420,37 @@ func (g *group) requireUnknownRewound(id int) {
 }
 
 func TestARunningConsumerSkipsNothingAfterAPowerCut(t *testing.T) {
-	runStatic(t, 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, func(g *group) {
-		g.send(5)
-		g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T", CommitOffset: 3}, nil))
-		g.restart()
-		checkpoint, ends := g.Nodes[0].ReadFile("checkpoint"), g.Nodes[0].ReadFile("quorate-queue-ends")
-		g.send(10)
-		g.Nodes[0].PowerCut(func() bool { return true })
-		g.writeFile(0, "checkpoint", checkpoint)
-		g.writeFile(0, "quorate-queue-ends", ends)
-		g.loseFrom(0, g.offsets[g.sent[8]])
-		g.Start(0)
-		g.send(10)
-		cluster.Wait(g, func() bool { return len(g.Bodies(0, "T")) == 18 })
-
-		g.requireRewound(0)
-		g.requireUnknownRewound(0)
-	})
-}
-
-func TestAnElectionRewindsConsumersOnlyIfOneCopyWasRequired(t *testing.T) {
-	for _, copies := range []string{"1", "2"} {
-		t.Run(copies, func(t *testing.T) {
-			runControlled(t, cluster.Keys{"inSyncReplicas": copies}, func(g *group) {
-				g.send(8)
-				g.awaitEqual()
-				old := g.Leader()
-				g.OK(g.Ask(old, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T", CommitOffset: 3}, nil))
-				for id := range g.Nodes {
-					g.AwaitOffsetSync(id)
-				}
-				g.Stop(old)
-				g.Start(old)
-				g.settle()
-				master := g.Leader()
+	for name, c := range map[string]struct {
+		before, after string
+		ahead         bool
+	}{
+		"ASYNC_FLUSH":                                 {before: "ASYNC_FLUSH", after: "ASYNC_FLUSH"},
+		"the next run has SYNC_FLUSH":                 {before: "ASYNC_FLUSH", after: "SYNC_FLUSH"},
+		"an offset shows that the disk ignores fsync": {before: "SYNC_FLUSH", after: "SYNC_FLUSH", ahead: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runAlone(t, cluster.Keys{"flushDiskType": c.before}, func(g *group) {
+				g.send(5)
+				g.commit("running", 3)
+				g.restart()
+				checkpoint, ends := g.Nodes[0].ReadFile("checkpoint"), g.Nodes[0].ReadFile("quorate-queue-ends")
 				g.send(10)
-				cluster.Wait(g, func() bool { return len(g.Bodies(master, "T")) == 18 })
-				if copies == "1" {
-					g.requireRewound(master)
-					return
+				if c.ahead {
+					g.commit("ahead", 15)
 				}
-				code, _ := g.pullFrom(master, "running", 15)
-				require.Equal(g, protocol.Success, code)
+				time.Sleep(10 * time.Second) // fake time; the offsets are stored
+				g.Nodes[0].PowerCut(func() bool { return true })
+				g.writeFile(0, "checkpoint", checkpoint)
+				g.writeFile(0, "quorate-queue-ends", ends)
+				g.loseFrom(0, g.offsets[g.sent[8]])
+				g.Nodes[0].Keys["flushDiskType"] = c.after
+				g.Start(0)
+				g.sendReadable(10, 18)
+
+				g.requireRewound(0)
+				g.requireUnknownRewound(0)
+				require.Contains(g, g.events(0, "consumer-moved"),
+					"consumer group running, topic T, queue 0: from offset 15 to 3, because the queue may have lost messages that the consumer had read")
 			})
 		})
 	}
@@ -551,17 +540,17 @@ func TestARunningConsumerSkipsNothingAfterAnUncleanElection(t *testing.T) {
 func TestARunningConsumerSkipsNothingAfterAnUnfencedMasterResumes(t *testing.T) {
 	run(t, true, 1, cluster.Keys{"controllerLease": "compat"}, func(g *group) {
 		g.send(8)
-		g.OK(g.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "running", Topic: "T", CommitOffset: 3}, nil))
+		g.commit("running", 3)
 		epoch := g.store("Other", "before", "").Ext.Get("masterEpoch")
 		controller := g.Controllers()[0]
 		controller.Stop()
 		g.Stop(0)
+		g.markRepaired(0)
 		require.NoError(g, g.Nodes[0].Launch())
 		controller.Start()
 		g.settle()
 		require.Equal(g, epoch, g.store("Other", "after", "").Ext.Get("masterEpoch"))
-		g.send(10)
-		cluster.Wait(g, func() bool { return len(g.Bodies(0, "T")) == 18 })
+		g.sendReadable(10, 18)
 		g.requireRewound(0)
 	})
 }

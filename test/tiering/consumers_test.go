@@ -305,7 +305,7 @@ func TestConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
 	}
 }
 
-func TestUnknownConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
+func TestAfterACrashOnlyKnownConsumersOfARecreatedTopicAreMoved(t *testing.T) {
 	for name, start := range map[string]func(*cluster.Cluster, cluster.Keys) *site{"static": lone, "elected": controlled} {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
@@ -316,31 +316,19 @@ func TestUnknownConsumersOfARecreatedTopicAreMovedToItsStart(t *testing.T) {
 						s.findMaster()
 					}
 				}
-				recreate := func() {
-					s.OK(s.ask(&protocol.DeleteTopicRequest{Topic: "T"}, nil))
-					s.sendMany("T", "b", 25)
-				}
 				s.sendMany("T", "a", 20)
-				running, paused := s.consumer(s.Client, "running", "T"), s.consumer(s.Client, "paused", "T")
-				require.Equal(t, []int64{20, 20}, []int64{running.next(19), paused.next(19)})
-				restart()
-				recreate()
+				running := s.consumer(s.Client, "running", "T")
+				require.EqualValues(t, 20, running.next(19))
+				restart() // it has committed nothing
+				running.join("client", "CLUSTERING")
+				s.OK(s.ask(&protocol.DeleteTopicRequest{Topic: "T"}, nil))
+				s.sendMany("T", "b", 25)
 				restart()
 				running.commit(20)
-				for _, c := range []consumer{running, s.broadcaster("first"), s.broadcaster("second")} {
-					require.Equal(t, []int64{0, 0, 1, 21}, []int64{c.next(30), c.next(20), c.next(0), c.next(20)}, c.group)
+				require.Equal(t, []int64{0, 0, 1, 21}, []int64{running.next(30), running.next(20), running.next(0), running.next(20)})
+				for _, c := range []consumer{s.consumer(s.Client, "new", "T"), s.broadcaster("new")} {
+					require.EqualValues(t, 21, c.next(20), c.group)
 				}
-
-				paused.join("client", "CLUSTERING")
-				committing := s.consumer(s.Client, "committing", "T")
-				committing.commit(20)
-				time.Sleep(10 * time.Second)
-				s.age(31 * time.Minute)
-				require.Zero(t, committing.next(20), "a commit has made it known")
-				require.Zero(t, paused.next(20), "a heartbeat has made it known")
-				require.EqualValues(t, 21, s.consumer(s.Client, "new", "T").next(20), "long after the deletion")
-				recreate()
-				require.EqualValues(t, 21, s.consumer(s.Client, "newer", "T").next(20), "long after the restart")
 			})
 		})
 	}

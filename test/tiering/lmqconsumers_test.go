@@ -88,18 +88,6 @@ func TestPullConsumersOfARestartedLiteTopicAreMovedToItsStart(t *testing.T) {
 	}
 }
 
-func TestUnknownPullConsumersOfADeletedParentAreMovedToTheStart(t *testing.T) {
-	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
-		s := liteSite(rig, lone)
-		s.sendChat("a", 5)
-		s.crash()
-		s.recreateChat()
-		s.sendChat("a", 10)
-		c := s.consumer(s.Client, "unknown", names.LiteQueue("chat", "a"))
-		require.Equal(t, []int64{0, 1, 6}, []int64{c.next(5), c.next(0), c.next(5)})
-	})
-}
-
 func TestAnExpiryMovesNoConsumerOfAnotherLiteTopic(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := liteSite(rig, lone)

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"
@@ -55,6 +56,7 @@ type Deps struct {
 	Supported func() error
 	// PrepareExpiry stores that the pull consumers of a parent's lite topics restart at offset 0, and may block. move puts that into effect.
 	PrepareExpiry func(ctx context.Context, parent string, queues []string) (move func())
+	Moved         func(...rewind.Move) // records the moves of consumers
 	Logger        *slog.Logger
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/lifecycle"
@@ -264,10 +265,9 @@ func (e *Engine) eachInTable(visit func(group, queue string, committed int64, no
 // valid once the queue has grown that far, and its group would then skip messages.
 func (e *Engine) LowerOffsets() error {
 	lowered := false
-	failed := e.eachBeyondEnd(func(group, queue string, committed, end int64) {
+	failed := e.eachBeyondEnd(func(group, queue string, committed int64) {
 		lowered = true
-		e.Logger.Warn("correcting a consumer offset beyond the end of its LMQ; the group may receive messages again",
-			"consumer_group", group, "topic", queue, "offset", committed, "end", end)
+		e.Moved(rewind.Move{Group: group, Topic: queue, From: committed, Reason: rewind.Renumbered})
 		if _, _, lite := names.SplitLiteQueue(queue); lite { // the offset may be that of an expired lite topic of the same name
 			e.Offsets.Remove(group, queue)
 		} else { // the queue may have grown since the loss, and without an offset, a pull consumer would start at the end
@@ -282,11 +282,11 @@ func (e *Engine) LowerOffsets() error {
 
 // OffsetsBeyondEnds reports whether LowerOffsets may have work to do.
 func (e *Engine) OffsetsBeyondEnds() (found bool) {
-	err := e.eachBeyondEnd(func(string, string, int64, int64) { found = true })
+	err := e.eachBeyondEnd(func(string, string, int64) { found = true })
 	return found || err != nil
 }
 
-func (e *Engine) eachBeyondEnd(visit func(group, queue string, committed, end int64)) (failed error) {
+func (e *Engine) eachBeyondEnd(visit func(group, queue string, committed int64)) (failed error) {
 	if !e.cfg.Enabled {
 		return nil
 	}
@@ -296,7 +296,7 @@ func (e *Engine) eachBeyondEnd(visit func(group, queue string, committed, end in
 		}
 		end, err := e.index.NextOffset(queue)
 		if failed = cmp.Or(failed, err); err == nil && committed > end {
-			visit(group, queue, committed, end)
+			visit(group, queue, committed)
 		}
 	})
 	return failed

@@ -117,11 +117,11 @@ func (r *Roster) clients(group Reader) (all []Reader) {
 	return all
 }
 
-// entry returns a copy of the fields that a reset changes in the entry that applies to a reader.
+// entry returns a copy of the fields that a reset changes in a reader's entry.
 func (r *Roster) entry(reader Reader) Entry {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if e := r.find(reader); e != nil {
+	if e := r.entries[reader]; e != nil {
 		return Entry{Reader: reader, Loss: e.Loss, Deleted: e.Deleted, Ends: slices.Clone(e.Ends)}
 	}
 	return Entry{Reader: reader}

@@ -182,7 +182,7 @@ func (g *Guard) Pull(c Consumer, offset, consumed int64) (next int64, moved bool
 // rewindGroup is Pull for a group with a pending rewind. A broadcasting group's stored offset is only that of its last reset.
 func (g *Guard) rewindGroup(c Consumer, offset, end int64) (next int64, moved bool) {
 	_, broadcasts, _ := g.Client(c)
-	if !broadcasts && g.Active() {
+	if !broadcasts {
 		g.settle(c, min(offset, end))
 	}
 	next, moved = g.offsets.Rewind(c.Group, c.Topic, c.ID, offset)
@@ -200,9 +200,6 @@ func (g *Guard) checkRoster(c Consumer, offset int64, first bool) (next int64, m
 	}
 	reader := Reader{c.Topic, c.Group, id}
 	end, ok := g.roster.Pending(reader, c.ID)
-	if ok { // an unknown client may disconnect before the next survey
-		g.roster.see(reader)
-	}
 	if ok && offset <= end {
 		g.roster.Accept(reader, c.ID)
 	}
@@ -235,6 +232,7 @@ func (g *Guard) compare(c Consumer, offset int64) (next int64, moved bool, err e
 		g.checkMember(member, offset, true)
 	}
 	g.Trust(c)
+	g.roster.Accept(g.reader(member), c.ID) // a survey may have doubted the queue since this pull began
 	return 0, false, nil
 }
 
@@ -246,13 +244,28 @@ func (g *Guard) Client(c Consumer) (id string, broadcasts, known bool) {
 	return g.broker.Client(c.Group, c.Connection)
 }
 
-// Recreated reports whether a consumer has yet to pull from the start of a queue whose topic was deleted.
-func (g *Guard) Recreated(c Consumer) bool {
+// reader returns whoever holds a consumer's position: its client if it is broadcasting, and otherwise its group.
+func (g *Guard) reader(c Consumer) Reader {
 	reader := c.groupReader()
 	if id, broadcasts, _ := g.Client(c); broadcasts {
 		reader.Client = id
 	}
-	return g.roster.recreatedEnd(reader, c.ID) == 0
+	return reader
+}
+
+// Recreated reports whether a consumer has yet to pull from the start of a queue whose topic was deleted.
+func (g *Guard) Recreated(c Consumer) bool { return g.roster.recreatedEnd(g.reader(c), c.ID) == 0 }
+
+// Reason explains why Pull has moved a consumer.
+func (g *Guard) Reason(c Consumer) Reason {
+	_, lost := g.offsets.RecentLoss()
+	switch e := g.roster.entry(g.reader(c)); {
+	case e.Deleted && (!lost || g.Recreated(c)):
+		return Recreated
+	case !lost && e.Loss == 0 && e.Reader.Client != "": // only ResetClient gives such a client an end
+		return Reset
+	}
+	return Lost
 }
 
 // Active reports whether a lost tail or a deleted topic may still move a consumer.
@@ -283,9 +296,6 @@ func (g *Guard) Commit(group string, q Queue, offset int64) (valid int64, refuse
 	_, _, online := g.Client(c)
 	tool := !online && g.pulled(c) < 0
 	end, pending := g.offsets.PendingRewind(group, q.Topic, q.ID)
-	if pending { // this may be the only request of an unknown group
-		g.roster.see(c.groupReader())
-	}
 	switch {
 	case tool && g.roster.recreatedEnd(c.groupReader(), q.ID) >= 0: // scripts set the offsets of a new topic; the group's first pull is still checked
 		valid = offset

@@ -80,9 +80,6 @@ func (e *Entry) expires() int64 {
 	if e.onlySettles() {
 		return e.Moved + settlePeriod.Milliseconds()
 	}
-	if e.Reader.Group == "" {
-		return e.Seen + ContactPeriod.Milliseconds()
-	}
 	return e.Seen + absenceMax.Milliseconds()
 }
 
@@ -103,8 +100,6 @@ type Roster struct {
 	doubting atomic.Bool // false if no entry has Ends or is settling
 	// broadcasting has the groups with a client whose entry has Ends.
 	broadcasting map[Reader]bool
-	// completeAt is when every running consumer has had time to contact this master. See ExpectUnknown.
-	completeAt time.Time
 }
 
 // NewRoster returns an empty Roster, which calls changed when it must be stored again.
@@ -122,7 +117,7 @@ func (r *Roster) checksClients(group Reader) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	e := r.entries[group]
-	return r.broadcasting[group] || e != nil && e.settling(r.now()) || r.unknown(group.Topic) != nil
+	return r.broadcasting[group] || e != nil && e.settling(r.now())
 }
 
 // noteEnds follows a change that gives a reader's entry Ends. It needs mu.
@@ -140,7 +135,7 @@ func (r *Roster) Pending(reader Reader, queueID int32) (end int64, ok bool) {
 	}
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	end = r.find(reader).end(int(queueID))
+	end = r.entries[reader].end(int(queueID))
 	return end, end >= 0
 }
 
@@ -154,8 +149,7 @@ func (r *Roster) ReplaceEnd(reader Reader, queueID int32, end int64) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.find(reader).end(int(queueID)) >= 0 {
-		e := r.enter(reader)
+	if e := r.entries[reader]; e.end(int(queueID)) >= 0 {
 		e.Ends = append(e.Ends, make([]int64, max(0, int(queueID)+1-len(e.Ends)))...)
 		e.Ends[queueID] = end
 		r.changed()
@@ -207,16 +201,11 @@ func (r *Roster) TopicsDeleted(topics Topics) {
 	defer r.mu.Unlock()
 	for reader, e := range r.entries {
 		if topics.Has(reader.Topic) {
-			r.markDeleted(e)
+			e.Ends, e.Deleted = []int64{0}, true
+			r.noteEnds(reader)
 			r.changed()
 		}
 	}
-}
-
-// markDeleted makes a reader start at 0 in every queue. It needs mu.
-func (r *Roster) markDeleted(e *Entry) {
-	e.Ends, e.Deleted = []int64{0}, true
-	r.noteEnds(e.Reader)
 }
 
 // GroupDeleted forgets a consumer group, unless it is still online.
@@ -235,7 +224,7 @@ func (r *Roster) GroupDeleted(group string) (online bool) {
 func (r *Roster) recreatedEnd(reader Reader, queueID int32) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if e := r.find(reader); e != nil && e.Deleted {
+	if e := r.entries[reader]; e != nil && e.Deleted {
 		return e.end(int(queueID))
 	}
 	return checked
@@ -244,22 +233,17 @@ func (r *Roster) recreatedEnd(reader Reader, queueID int32) int64 {
 // enter needs mu.
 func (r *Roster) enter(reader Reader) *Entry {
 	if r.entries[reader] == nil {
-		e := &Entry{Reader: reader, Seen: r.now().UnixMilli()}
-		if r.unknown(reader.Topic) != nil {
-			r.markDeleted(e)
-		}
-		r.entries[reader] = e
+		r.entries[reader] = &Entry{Reader: reader, Seen: r.now().UnixMilli()}
 		r.changed()
 	}
 	return r.entries[reader]
 }
 
-// see notes that a reader is online. It enters a consumer group only for an LMQ or as an unknown reader, because the offset
-// table lists the others.
+// see notes that a reader is online. It enters a consumer group only for an LMQ, because the offset table lists the others.
 func (r *Roster) see(reader Reader) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if reader.Client == "" && r.find(reader) == nil && (!names.IsLMQ(reader.Topic) || len(r.entries) >= lmqReadersMax) {
+	if reader.Client == "" && r.entries[reader] == nil && (!names.IsLMQ(reader.Topic) || len(r.entries) >= lmqReadersMax) {
 		return
 	}
 	if e, now := r.enter(reader), r.now(); now.Sub(time.UnixMilli(e.Seen)).Abs() > seenStep {

@@ -76,10 +76,31 @@ func (g *Guard) survey(ctx context.Context) (failed error) {
 		if ends, err := g.untrustedEnds(Online{reader, connection}, loss); err != nil {
 			failed = err
 		} else {
-			g.roster.doubt(reader, newest, ends)
+			g.doubt(Online{reader, connection}, newest, ends)
 		}
 	}
 	return failed
+}
+
+// doubt stores the result of untrustedEnds, except for the queues that the reader has pulled from while that waited for the archive.
+func (g *Guard) doubt(o Online, lossTime int64, ends []int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id := range ends {
+		if g.trusted[o.consumer(id)] {
+			ends[id] = checked
+		}
+	}
+	g.roster.doubt(o.Reader, lossTime, ends)
+}
+
+// consumer returns the key under which the reader is trusted in a queue.
+func (o Online) consumer(queueID int) Consumer {
+	c := Consumer{Queue: Queue{o.Topic, int32(queueID)}, Group: o.Group, Connection: o.Connection}
+	if o.Client == "" {
+		return c.wholeGroup()
+	}
+	return c
 }
 
 func (g *Guard) prune() {
@@ -95,11 +116,8 @@ func (g *Guard) prune() {
 func (g *Guard) untrustedEnds(o Online, loss Loss) ([]int64, error) {
 	ends := make([]int64, max(1, g.broker.Queues(o.Topic)))
 	for id := range ends {
-		c := Consumer{Queue: Queue{o.Topic, int32(id)}, Group: o.Group, Connection: o.Connection}
-		stored := false
-		if o.Client == "" {
-			c, stored = c.wholeGroup(), g.offsets.Query(c.Group, c.Topic, c.ID) >= 0
-		}
+		c := o.consumer(id)
+		stored := o.Client == "" && g.offsets.Query(c.Group, c.Topic, c.ID) >= 0
 		if stored && !names.IsLMQ(c.Topic) || g.trusts(c) {
 			ends[id] = checked
 			continue
