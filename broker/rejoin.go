@@ -120,7 +120,7 @@ func (m *Member) awaitRejoin(ctx context.Context) error {
 			m.logger.Warn("setting the store aside to rejoin the replica group under a new broker id", "broker_id", int64(plan.NewID),
 				"reason", plan.Reason, "error", cause.Err)
 			m.repair = func(context.Context) error {
-				return m.given.withLockedStore("set the store aside", func(s rejoin.Store) error { return s.SetAside(plan) })
+				return m.given.withLockedStore("set the store aside", func(s rejoin.Store) error { return m.setAside(s, plan) })
 			}
 			return errReplace
 		case ctx.Err() != nil:

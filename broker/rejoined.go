@@ -89,24 +89,48 @@ func (b *Broker) caughtUp() bool {
 	return s.Follows != nil && s.Follows.Connected && s.Follows.MasterEnd-s.Appended <= s.Policy.MaxGapNotInSync
 }
 
-// makeRoom deletes the former store before it makes retention delete unexpired messages or stop writes. While the new copy is incomplete,
-// the former one goes only if a write quorum still has everything.
-func (b *Broker) makeRoom(ctx context.Context, f *formerStore) error {
-	r, full := b.Config().Live.Retention, ""
+// setAside begins a rejoin that a write quorum has just allowed. On a full disk it deletes the former store at once, because retention
+// would otherwise delete the first files of the new copy.
+func (b *Broker) setAside(s rejoin.Store, plan rejoin.Plan) error {
+	if err := s.SetAside(plan); err != nil {
+		return err
+	}
+	dirs, err := s.Aside()
+	f, full := &formerStore{Store: s, dirs: dirs}, ""
+	if err == nil {
+		full, err = b.spaceNeeded(f)
+	}
+	if full != "" {
+		err = b.deleteFormerStore(f, full)
+	}
+	if err != nil { // finishRejoin tries again
+		b.logger.Warn("cannot clean up the store that was set aside", "error", err)
+	}
+	return nil
+}
+
+// spaceNeeded says which disk of the former store is too full to keep it, or returns "".
+func (b *Broker) spaceNeeded(f *formerStore) (reason string, err error) {
+	r := b.Config().Live.Retention
 	for _, dir := range f.dirs {
 		use, err := f.FS.Usage(dir)
 		if err != nil { // an operator may have deleted it
-			if f.dirs, err = f.Aside(); err != nil {
-				return err
-			}
-			return nil
+			f.dirs, err = f.Aside()
+			return "", err
 		}
 		if 100*use.UsedRatio() > float64(min(r.DiskMaxUsedRatio, r.ForceRatio, r.WarnRatio)) {
-			full = fmt.Sprintf("%.0f %% of the disk of %s is used", 100*use.UsedRatio(), dir)
+			return fmt.Sprintf("%.0f %% of the disk of %s is used", 100*use.UsedRatio(), dir), nil
 		}
 	}
+	return "", nil
+}
+
+// makeRoom deletes the former store before it makes retention delete unexpired messages or stop writes. While the new copy is incomplete,
+// the former one goes only if a write quorum still has everything.
+func (b *Broker) makeRoom(ctx context.Context, f *formerStore) error {
+	full, err := b.spaceNeeded(f)
 	if full == "" {
-		return nil
+		return err
 	}
 	if b.conditions.Has(condition.NoGoodCopy) {
 		return fmt.Errorf("%s, but it is kept: it may have the only good copy of damaged messages", full)
@@ -120,7 +144,11 @@ func (b *Broker) makeRoom(ctx context.Context, f *formerStore) error {
 			return fmt.Errorf("%s, but it is kept: %w", full, err)
 		}
 	}
-	b.logger.Warn("deleting the store that was set aside, because its space is needed", "reason", full)
+	return b.deleteFormerStore(f, full)
+}
+
+func (b *Broker) deleteFormerStore(f *formerStore, reason string) error {
+	b.logger.Warn("deleting the store that was set aside, because its space is needed", "reason", reason)
 	if err := f.DeleteAside(); err != nil {
 		return err
 	}

@@ -68,6 +68,9 @@ func TestAMemberRejoinsAGroupThatDeletesBySize(t *testing.T) {
 				require.NotEqual(t, oldID, g.State(replica).BrokerID)
 				time.Sleep(15 * time.Second)
 				g.requireServed(g.Settled(), "late", 0)
+				if !strings.Contains(name, "refuses") {
+					require.LessOrEqual(t, g.begin(replica), g.begin(master), "the former store has displaced files of the new one")
+				}
 				for id := range g.Nodes {
 					require.Subset(t, []condition.Kind{condition.ForcedDeletion}, g.conditions(id))
 				}
