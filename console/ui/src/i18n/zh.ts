@@ -519,6 +519,7 @@ export const zh = {
   'Unconsumed messages': '未消费的消息',
   Unknown: '未知',
   'Unread messages expired': '未读消息已过期',
+  'Consumer moved': '消费位点被调整',
   Until: '结束时间',
   Untyped: '未指定',
   Up: '在线',

@@ -44,6 +44,7 @@ const KINDS: Record<string, readonly [Phrase, Tone]> = {
   'writes-stopped': ['Writes stopped', 'bad'],
   'policy-changed': ['Replication settings changed', 'plain'],
   'unread-removed': ['Unread messages expired', 'warn'],
+  'consumer-moved': ['Consumer moved', 'warn'],
   undeliverable: ['Message undeliverable', 'warn'],
   'condition-began': ['Broker unhealthy', 'bad'],
   'condition-ended': ['Fault ended', 'good'],
