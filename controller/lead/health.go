@@ -144,7 +144,7 @@ func (h *Heard) candidates(g *replicas.Group, now, within time.Duration) (all []
 			continue
 		}
 		c := candidate{report: last.Report, severity: last.severity(), logBegin: last.LogBegin}
-		c.due = c.report.Promotable && c.report.Fence < g.Ballot.Epoch && slices.Contains(g.Set, b.ID) &&
+		c.due = c.report.Promotable && c.report.Fence < max(g.Ballot.Epoch, g.Epoch+1) && slices.Contains(g.Set, b.ID) &&
 			last.present(now) && (last.Silence <= 0 || recent(last, now))
 		if b.ID != g.Ballot.Preferred {
 			c.unnamed = 1

@@ -80,7 +80,8 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 		return nil
 	}
 	g = h.electing(g, now)
-	reports := h.reports(g, now, ReportAge(l.terms), now-t.since < healthierWait)
+	// The command that begins a ballot can also decide it, by the report of a master that has stepped down.
+	reports := h.reports(g, now, ReportAge(l.terms), g.Ballot.Epoch == 0 || now-t.since < healthierWait)
 	if !unclean && (g.Ballot.Epoch == 0 || now-t.since < crashedWaitLeases*l.terms.Duration) {
 		reports = h.withoutCrashed(g, reports, now, ReportAge(l.terms))
 	}

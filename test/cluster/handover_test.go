@@ -250,6 +250,18 @@ func TestMasterHandsOverBeforeForcedDeletion(t *testing.T) {
 	})
 }
 
+func TestMasterHandsOverToItsOnlyReplica(t *testing.T) {
+	onWard(t, smallFiles(), func(t *testing.T, w *ward) {
+		w.fillFiles()
+		w.Stop(w.replicas()[0])
+		w.Settled()
+		terms := w.terms()
+		w.disks[w.master].FillTo(0.87, 1<<30)
+		require.Equal(t, w.replicas()[1], w.awaitSuccessor())
+		require.Equal(t, terms+1, w.terms(), "the unhealthy master was elected again")
+	})
+}
+
 func TestGracefulChangeOfMasterKeepsTheLastCommit(t *testing.T) {
 	for name, change := range map[string]func(w *ward){
 		"switchover": func(w *ward) { w.OK(w.Ask(w.master, &protocol.DrainRequest{}, nil)) },
