@@ -190,19 +190,36 @@ func (g *ReplicaGroup) permissionWarnings() []Problem {
 	}}
 }
 
+// diskLimitPercent is the usage from which a disk is reported: diskWarnPercent, unless all of the broker's own limits are higher.
+func (m *Member) diskLimitPercent() float64 {
+	lowest := 100
+	for _, key := range []string{"diskMaxUsedSpaceRatio", "diskSpaceCleanForciblyRatio", "diskSpaceWarningLevelRatio"} {
+		percent, err := strconv.Atoi(m.Config[key])
+		if err != nil {
+			return diskWarnPercent
+		}
+		lowest = min(lowest, percent)
+	}
+	return float64(max(lowest, diskWarnPercent))
+}
+
 // diskWarnings reports disks that are filling up. commitLogDiskRatio is that of the emptiest CommitLog disk, so the other
 // disks can be full while it is low.
 func (m *Member) diskWarnings(where string) (all []Problem) {
 	check := func(key, disk, effect string) {
-		if ratio, err := strconv.ParseFloat(m.Runtime[key], 64); err == nil && 100*ratio >= diskWarnPercent {
+		if ratio, err := strconv.ParseFloat(m.Runtime[key], 64); err == nil && 100*ratio >= m.diskLimitPercent() {
 			all = append(all, Problem{where, fmt.Sprintf("%s is %.0f %% full: %s", disk, 100*ratio, effect), "add space, or lower fileReservedTime", false})
 		}
 	}
-	check("commitLogDiskRatio", "disk", "messages may be deleted early")
+	effect := "messages may be deleted early"
+	if m.Config["cleanFileForciblyEnable"] == "false" {
+		effect = "sends are refused above diskSpaceWarningLevelRatio"
+	}
+	check("commitLogDiskRatio", "disk", effect)
 	if len(all) > 0 {
 		return all
 	}
-	check("consumeQueueDiskRatio", "the ConsumeQueue disk", "messages may be deleted early")
+	check("consumeQueueDiskRatio", "the ConsumeQueue disk", effect)
 	for _, key := range slices.Sorted(maps.Keys(m.Runtime)) {
 		if dir, ok := strings.CutPrefix(key, "commitLogDiskRatio_"); ok {
 			check(key, "the disk of "+dir, "sends fail if it runs out of space while it holds the current CommitLog file")

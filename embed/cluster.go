@@ -36,6 +36,7 @@ const (
 // Cluster is what `quorate standalone --nodes N` runs: a NameServer, three Controllers, and a group of brokers that fails
 // over, on ports of this machine that stay the same. More than half of the brokers must have a message on their disks before
 // it is acknowledged. A master that is lost is replaced within the lease, which is 3 s. dir "" keeps everything in memory.
+// The disk limits are those of Standalone.
 func Cluster(dir string, brokers int) Config {
 	at := func(name string, i int) string {
 		if dir == "" {
@@ -56,13 +57,13 @@ func Cluster(dir string, brokers int) Config {
 		cfg.Brokers = append(cfg.Brokers, Broker{
 			Name: "broker-a", Port: firstBrokerPort + i*brokerPortDistance, Dir: at("broker-", i), Memory: dir == "", MetricsPort: firstMetricsPort + i,
 			GRPC: GRPC{Enabled: i == 0},
-			Settings: map[string]string{
+			Settings: withSharedDiskLimits(dir, map[string]string{
 				keyControllerMode: "true", "flushDiskType": "SYNC_FLUSH", "inSyncReplicas": strconv.Itoa(brokers/2 + 1),
 				"totalReplicas": strconv.Itoa(brokers), "slaveReadEnable": "true",
 				"haMaxTimeSlaveNotCatchup": "3000", "haSendHeartbeatInterval": "1000", "slaveTimeout": "1500", "haHousekeepingInterval": "3000",
 				"checkSyncStateSetPeriod": "1000", "enablePropertyFilter": "true", "recallMessageEnable": "true",
 				"enableLmq": "true", "enableMultiDispatch": "true",
-			},
+			}),
 		})
 	}
 	return cfg

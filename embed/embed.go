@@ -98,12 +98,13 @@ type Broker struct {
 }
 
 // Standalone is what `quorate standalone` runs: a NameServer and a broker that flushes every message before it says OK, on
-// RocketMQ's ports of this machine. dir "" keeps everything in memory.
+// RocketMQ's ports of this machine. dir "" keeps everything in memory. On a disk, the broker accepts sends until that is 98% full,
+// and deletes no message before it expires.
 func Standalone(dir string) Config {
-	b := Broker{Name: "broker-a", Port: 10911, Dir: dir, Memory: dir == "", MetricsPort: 5557, Settings: map[string]string{
+	b := Broker{Name: "broker-a", Port: 10911, Dir: dir, Memory: dir == "", MetricsPort: 5557, Settings: withSharedDiskLimits(dir, map[string]string{
 		"flushDiskType": "SYNC_FLUSH", "enablePropertyFilter": "true", "recallMessageEnable": "true",
 		"enableLmq": "true", "enableMultiDispatch": "true",
-	}}
+	})}
 	b.GRPC.Enabled = true
 	return Config{NameServers: []NameServer{{Port: 9876, Dir: dir}}, Brokers: []Broker{b}}
 }

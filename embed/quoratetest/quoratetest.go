@@ -25,7 +25,11 @@ type Option func(*embed.Config)
 
 // OnDisk keeps messages in a directory, which a later Start may open again. Without it they are in memory.
 func OnDisk(dir string) Option {
-	return func(c *embed.Config) { c.Brokers[0].Dir, c.Brokers[0].Memory = dir, false }
+	return func(c *embed.Config) {
+		b, settings := &c.Brokers[0], embed.Standalone(dir).Brokers[0].Settings // these have the limits for a disk
+		maps.Copy(settings, b.Settings)
+		b.Dir, b.Memory, b.Settings = dir, false, settings
+	}
 }
 
 // With sets keys of RocketMQ's broker configuration.
