@@ -176,7 +176,7 @@ func (c Config) storeFiles() (rejoin.Store, error) {
 
 // withLockedStore calls change while no other process can open the store.
 func (c Config) withLockedStore(operation string, change func(rejoin.Store) error) (err error) {
-	if vfs.NeedsLock(c.Store.FS) {
+	if vfs.IsOS(c.Store.FS) {
 		lock, lockErr := checkpoint.Acquire(path.Join(c.Store.RootDir, "lock"))
 		if lockErr != nil {
 			return fmt.Errorf("%s in %s: %w", operation, c.Store.RootDir, lockErr)

@@ -52,7 +52,7 @@ func Open(cfg Config, logger *slog.Logger) (*Store, error) {
 		s.fsys = vfs.OS()
 	}
 	s.fsys = s.reads.Wrap(s.fsys)
-	if err := s.open(vfs.NeedsLock(cfg.FS)); err != nil {
+	if err := s.open(vfs.IsOS(cfg.FS)); err != nil {
 		return nil, errors.Join(err, s.closeFiles())
 	}
 	return s, nil

@@ -131,7 +131,7 @@ func (l *Live[R]) judge(values Values) error {
 
 // keep edits the file, durably.
 func keep(fsys vfs.FS, file string, values Values) error {
-	if fsys == vfs.OS() || fsys == vfs.Roomy() {
+	if vfs.IsOS(fsys) {
 		return Save(file, values.Texts())
 	}
 	old, err := vfs.ReadFile(fsys, file)

@@ -70,7 +70,7 @@ func Restore(ctx context.Context, b bucket.Bucket, cfg store.Config, o Options) 
 	if err := vfs.MakeDir(r.fsys, cfg.RootDir); err != nil {
 		return j.Report, err
 	}
-	if vfs.NeedsLock(cfg.FS) {
+	if vfs.IsOS(cfg.FS) {
 		lock, err := checkpoint.Acquire(r.path("lock"))
 		if err != nil {
 			return j.Report, fmt.Errorf("%w; stop the broker first", err)

@@ -31,9 +31,9 @@ func (r roomy) Usage(dir string) (Usage, error) {
 	return Usage{Total: 1000 << 30, Free: 900 << 30}, nil
 }
 
-// NeedsLock reports whether a store with this configured FS must take its lock file. nil stands for the machine's file system.
-// Any other but Roomy belongs to a caller that keeps other processes out by itself.
-func NeedsLock(fsys FS) bool { return fsys == nil || fsys == Roomy() }
+// IsOS reports whether fsys is the machine's file system, which nil stands for. Only then can lock files and package os be used
+// beside it. The caller that supplies any other keeps other processes out by itself.
+func IsOS(fsys FS) bool { return fsys == nil || fsys == OS() || fsys == Roomy() }
 
 // ReadOnly is the operating system's file system without permission to change anything.
 func ReadOnly() FS { return readOnly{} }

@@ -18,7 +18,8 @@ func TestRoomyReportsAFixedUsageAndKeepsTheLock(t *testing.T) {
 	_, err = vfs.Roomy().Usage(filepath.Join(dir, "missing"))
 	require.ErrorIs(t, err, fs.ErrNotExist)
 
-	require.True(t, vfs.NeedsLock(nil))
-	require.True(t, vfs.NeedsLock(vfs.Roomy()))
-	require.False(t, vfs.NeedsLock(vfs.NewCrashable()))
+	require.True(t, vfs.IsOS(nil))
+	require.True(t, vfs.IsOS(vfs.OS()))
+	require.True(t, vfs.IsOS(vfs.Roomy()))
+	require.False(t, vfs.IsOS(vfs.NewCrashable()))
 }
