@@ -180,11 +180,10 @@ func TestAMasterWithoutRoomHoldsNoKindOfReader(t *testing.T) {
 		require.Zero(t, b.begin(1))
 
 		cluster.Wait(t, func() bool { return strings.Contains(string(b.pop(0, "Popped").Body), "retained") })
-		lite := poptest.Lite{Client: "one", Consumer: poptest.Consumer{Group: "lite", Topic: "Parent", Broker: "g",
-			Invoke: func(cmd *protocol.Command) (*protocol.Command, error) {
-				return rig.Client.Invoke(t.Context(), b.Addr(0), cmd)
-			},
-		}}
+		invoke := func(cmd *protocol.Command) (*protocol.Command, error) {
+			return rig.Client.Invoke(t.Context(), b.Addr(0), cmd)
+		}
+		lite := poptest.Lite{Client: "one", Consumer: poptest.Consumer{Group: "lite", Topic: "Parent", Broker: "g", Invoke: invoke}}
 		require.NoError(t, lite.Subscribe(protocol.LitePartialAdd, &protocol.OffsetOption{Type: protocol.OffsetByPolicy, Value: protocol.OffsetPolicyFirst}, "session"))
 		popped, err := lite.Pop(1, time.Minute, 5*time.Second)
 		require.NoError(t, err)

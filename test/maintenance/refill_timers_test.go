@@ -52,7 +52,7 @@ func TestAMasterWithRoomWaitsForTimersThatWereNeverIndexed(t *testing.T) {
 func TestAFullMasterReportsTheUnindexedTimersThatItGivesUp(t *testing.T) {
 	runWithUnindexedTimer(t, 0, 87, func(b *backlog) {
 		cluster.Wait(b, func() bool { return b.begin(0) >= 2<<20 }, "no forced deletion")
-		require.Contains(b, b.Nodes[0].Log(), "up to 1 timers may be lost")
+		require.Regexp(b, "timers may be lost.*timers_max=1", b.Nodes[0].Log())
 		time.Sleep(3 * time.Minute)
 		cluster.Wait(b, func() bool { return slices.Contains(b.Bodies(0, "Later"), "retained") })
 	})

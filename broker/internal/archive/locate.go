@@ -77,8 +77,8 @@ func (s *Store) loadRun(at position, ahead int64) load {
 			switch {
 			case err != nil && next == at:
 				return nil, false, err
-			case err != nil: // the reader meets the error when it gets there
-				return gap(next.offset), true, nil
+			case err != nil:
+				return gap(next.offset), true, nil //nolint:nilerr // the reader meets the error when it gets there
 			case f == nil:
 				return gap(local), true, nil
 			}

@@ -2,7 +2,6 @@ package timer
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
@@ -27,7 +26,7 @@ func (t *Timers) passMissing(seq int64) error {
 		return errAwaited
 	}
 	if _, lacks := log.LacksUnexpired(); lacks && !t.deps.Replica() {
-		t.deps.Logger.Warn(fmt.Sprintf("up to %d %s", low-seq, givenUp))
+		t.deps.Logger.Warn(givenUp, "timers_max", low-seq)
 		t.settled.Store(low)
 	}
 	t.passed = max(t.passed, low)
