@@ -140,13 +140,19 @@ mutants:
 	$(GO) test -count=1 -timeout 6h ./test/lifetime -run '^TestUndoneFixesAreCaught$$' -mutants
 
 # New seeds of the lifetime test each day, in batches of 40 with one process and 1.6 GB per core. Failures leave logs in bin/seeds.
+# SCHEDULES=faults runs only the schedules with faults, and SCHEDULES=ordinary only those of ordinary events.
+SCHEDULES ?= all
+SEED_TESTS_faults   := TestLifetime
+SEED_TESTS_ordinary := TestOrdinaryLife
+SEED_TESTS_all      := TestLifetime|TestOrdinaryLife
 FIRST_SEED ?= $(or $(filter-out 1,$(QUORATE_SEED)),$(shell date +%y%m%d0001))
 seeds:
+	$(if $(SEED_TESTS_$(SCHEDULES)),,$(error SCHEDULES must be faults, ordinary or all))
 	$(GO) test -c -vet=off -tags batch -ldflags=-checklinkname=0 -o bin/lifetime.test ./test/lifetime
-	first=$(FIRST_SEED) && count=$(or $(LIFETIMES),200) && echo "make seeds FIRST_SEED=$$first LIFETIMES=$$count" && \
+	first=$(FIRST_SEED) && count=$(or $(LIFETIMES),200) && echo "make seeds FIRST_SEED=$$first LIFETIMES=$$count SCHEDULES=$(SCHEDULES)" && \
 		cd test/lifetime && seq $$first 40 $$((first + count - 1)) | xargs -P $$(getconf _NPROCESSORS_ONLN) -I FIRST \
 		env QUORATE_SEED=FIRST GOMAXPROCS=1 GODEBUG=madvdontneed=0,adaptivestackstart=0,gcshrinkstackoff=1 \
-		$(CURDIR)/bin/lifetime.test -test.run '^TestLifetime$$' -seeds 40 -failures 40 -effects=false -reduce 0 -logs $(CURDIR)/bin/seeds
+		$(CURDIR)/bin/lifetime.test -test.run '^($(SEED_TESTS_$(SCHEDULES)))$$' -seeds 40 -failures 40 -effects=false -reduce 0 -logs $(CURDIR)/bin/seeds
 
 # The same cases against embed and against the binary over TCP: in test too, here against the binary as it is shipped.
 e2e: build

@@ -116,6 +116,16 @@ var sickMutants = map[string]struct {
 	"rejoin":               {"absence,log-tail", []edit{{"broker/rejoin.go", "return c.AutoRepair && controller.Enabled", "return false && controller.Enabled"}}},
 }
 
+// ordinaryMutants make a defence against a rare fault act in an ordinary event. TestOrdinaryLife must catch each with one rule.
+var ordinaryMutants = map[string]struct {
+	rule string
+	edit edit
+}{
+	"wait only for files that fit": {deliveryRule, edit{"broker/internal/refill/refill.go", "case !fits || !k.deps.Fetch", "case !k.deps.Fetch"}},
+	"power cut without a loss":     {positionRule, edit{"broker/losttail.go", "r.PowerLoss && (!r.FlushedReads ||", "r.PowerLoss && (true ||"}},
+	"offsets before a switchover":  {repeatRule, edit{"broker/authority/drain.go", "due := k.term != nil && k.introduces()", "due := false"}},
+}
+
 // joinMutants let a replica into the SyncStateSet without its copy of one state. The periodic copy follows too soon for TestLifetime,
 // so each names the test of package broker that must fail.
 var joinMutants = map[string]string{
@@ -142,6 +152,13 @@ func TestUndoneFixesAreCaught(t *testing.T) {
 	}
 	for name, edits := range bucketMutants {
 		t.Run(name, func(t *testing.T) { requireCaught(t, edits, "-seeds", mutantSeeds, "-bucket") })
+	}
+	for name, m := range ordinaryMutants {
+		t.Run(name, func(t *testing.T) {
+			if rule := requireCaught(t, []edit{m.edit}, "-run=^TestOrdinaryLife$", "-seeds", mutantSeeds); *mutantsFlag {
+				require.Equal(t, strconv.Quote(m.rule), rule)
+			}
+		})
 	}
 	for state, test := range joinMutants {
 		t.Run("join copies "+state, func(t *testing.T) { requireJoinCaught(t, state, test) })

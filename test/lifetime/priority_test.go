@@ -13,6 +13,7 @@ import (
 
 // busyTopic of the first replica group is a priority topic, so every consumer and every fault meets its messages.
 var _ = registerOnce(func(w *world) []action {
+	w.prioritized = true
 	levels := fixedTopics[busyTopic]
 	w.effect(mixedPriorities)
 	w.onStart = append(w.onStart, func() {
@@ -42,7 +43,7 @@ const mixedPriorities = "pop of several priorities"
 
 // checkPriorities requires that a pop lists the higher levels first, and retries last.
 func (p *popper) checkPriorities(topic string, messages []poptest.Message) {
-	if topic != busyTopic || p.name != firstGroup || p.orderly {
+	if topic != busyTopic || !p.prioritized || p.orderly {
 		return
 	}
 	level := func(m poptest.Message) int32 {

@@ -114,15 +114,20 @@ func (p *puller) pull(addr, topic string, queue int32, offset int64) (records []
 	if response.Code == int32(protocol.PullOffsetMoved) {
 		p.notef("%s is moved from %d to %d in %s/%d by %s", p.group, offset, header.NextBeginOffset, topic, queue, addr)
 	}
-	for rest := response.Body; len(rest) > 0; {
-		record, err := message.DecodeRecord(rest, true)
+	return p.decodeRecords(response.Body, slot{topic, queue, offset}), header.NextBeginOffset
+}
+
+// decodeRecords splits the response to a pull from a position.
+func (w *world) decodeRecords(body []byte, from slot) (records []message.Record) {
+	for len(body) > 0 {
+		record, err := message.DecodeRecord(body, true)
 		if err != nil {
-			p.violate("only sent messages are delivered", "%s/%d at %d: %v", topic, queue, offset, err)
+			w.violate("only sent messages are delivered", "%s/%d at %d: %v", from.topic, from.queue, from.offset, err)
 			break
 		}
-		records, rest = append(records, record), rest[record.Size:]
+		records, body = append(records, record), body[record.Size:]
 	}
-	return records, header.NextBeginOffset
+	return records
 }
 
 func (p *puller) handle(addr string, record *message.Record, r *rand.Rand) {

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -48,23 +49,31 @@ const (
 
 // schedule selects steps of a seed. Each step draws from a generator of its own, so leaving one out does not change the others.
 type schedule struct {
-	seed  uint64
-	steps []int
-	favor string    // see -favor
-	until []string  // if not empty, the run ends once these kinds of steps have taken effect
-	last  *sickness // if not nil, it follows the steps
+	seed     uint64
+	ordinary bool // it is one of TestOrdinaryLife
+	steps    []int
+	favor    string    // see -favor
+	until    []string  // if not empty, the run ends once these kinds of steps have taken effect
+	last     *sickness // if not nil, it follows the steps
 }
 
-func wholeSchedule(seed uint64) schedule {
-	s := schedule{seed: seed, favor: *favorFlag}
-	for step := range scheduleSteps {
+func wholeSchedule(seed uint64) schedule { return schedule{seed: seed}.whole() }
+
+// whole selects every step.
+func (s schedule) whole() schedule {
+	length := scheduleSteps
+	if s.ordinary {
+		length = ordinarySteps
+	}
+	s.steps, s.favor = nil, *favorFlag
+	for step := range length {
 		s.steps = append(s.steps, step)
 	}
 	return s
 }
 
 func (s schedule) String() string {
-	if len(s.steps) == scheduleSteps {
+	if len(s.steps) == len(s.whole().steps) {
 		return strconv.FormatUint(s.seed, 10)
 	}
 	return fmt.Sprintf("%d:%s", s.seed, strings.ReplaceAll(strings.Trim(fmt.Sprint(s.steps), "[]"), " ", ","))
@@ -73,6 +82,9 @@ func (s schedule) String() string {
 // flags repeat the schedule.
 func (s schedule) flags() string {
 	flags := "-run TestLifetime -replay " + s.String()
+	if s.ordinary {
+		flags = "-run TestOrdinaryLife -replay " + s.String()
+	}
 	if s.last != nil {
 		return fmt.Sprintf("%s -then %s", flags, s.last.name)
 	}
@@ -85,15 +97,32 @@ func (s schedule) flags() string {
 	return flags
 }
 
-func parseSchedule(t *testing.T, text string) schedule {
+// cutShort reports whether the steps that the schedule waits for have all taken effect.
+func (s schedule) cutShort(w *world) bool {
+	return len(s.until) > 0 && !slices.ContainsFunc(s.until, func(kind string) bool { return !w.happened(kind) })
+}
+
+// draw returns the action of a step.
+func (s schedule) draw(w *world, step int, r *rand.Rand) action {
+	a := pick(r, w.deck...)
+	if s.favor != "" && step%3 == 0 {
+		if favored, ok := w.named[pick(r, strings.Split(s.favor, ",")...)]; ok {
+			return favored
+		}
+	}
+	return a
+}
+
+func parseSchedule(t *testing.T, text string, whole func(seed uint64) schedule) schedule {
 	t.Helper()
 	seedText, stepsText, reduced := strings.Cut(text, ":")
 	seed, err := strconv.ParseUint(seedText, 10, 64)
 	require.NoError(t, err, "-replay")
+	s := whole(seed)
 	if !reduced {
-		return wholeSchedule(seed)
+		return s
 	}
-	s := schedule{seed: seed, favor: *favorFlag}
+	s.steps = nil
 	for field := range strings.FieldsFuncSeq(stepsText, func(r rune) bool { return r == ',' }) {
 		step, err := strconv.Atoi(field)
 		require.NoError(t, err, "-replay")
@@ -121,9 +150,13 @@ func (o outcome) breaks(rule string) bool {
 	return slices.ContainsFunc(o.violations, func(v violation) bool { return v.rule == rule })
 }
 
-func TestLifetime(t *testing.T) {
+func TestLifetime(t *testing.T) { runSeeds(t, wholeSchedule) }
+
+// runSeeds runs the schedules that the flags select, and requires that they have exercised every kind of step.
+func runSeeds(t *testing.T, whole func(seed uint64) schedule) {
+	t.Helper()
 	if *replayFlag != "" {
-		s := parseSchedule(t, *replayFlag)
+		s := parseSchedule(t, *replayFlag, whole)
 		if *thenFlag != "" {
 			s.last = sicknessNamed(t, *thenFlag)
 		}
@@ -163,12 +196,14 @@ func TestLifetime(t *testing.T) {
 		for seed := first; seed < first+*seedsFlag; seed++ {
 			t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 				t.Parallel()
-				run(t, wholeSchedule(seed))
+				run(t, whole(seed))
 			})
 		}
 	})
 	total.check(t)
-	points.check(t, *seedsFlag)
+	if !whole(first).ordinary {
+		points.check(t, *seedsFlag)
+	}
 	if !*effectsFlag {
 		return
 	}
@@ -184,7 +219,7 @@ func TestLifetime(t *testing.T) {
 		for !has(missing[0]) {
 			seed++
 		}
-		s := wholeSchedule(seed)
+		s := whole(seed)
 		s.until = slices.DeleteFunc(missing, func(kind string) bool { return !has(kind) })
 		s.favor = strings.Join(s.until, ",")
 		run(t, s)
@@ -212,6 +247,9 @@ func check(t *testing.T, s schedule) outcome {
 	t.Errorf("%s\n%s\nrepeat with: go test ./test/lifetime %s -logs DIR", o.violations[0].rule, strings.Join(o.trace, "\n"), o.schedule.flags())
 	if *logsFlag != "" {
 		dir := filepath.Join(*logsFlag, strconv.FormatUint(s.seed, 10))
+		if s.ordinary {
+			dir += "-ordinary"
+		}
 		if s.last != nil {
 			dir += "-" + s.last.name
 		}
@@ -252,7 +290,13 @@ func play(t *testing.T, s schedule) (o outcome) {
 		panic(fmt.Sprintf("the fake clock has stopped; repeat with %s", s.flags())) //nolint:forbidigo // nothing else ends a bubble
 	})
 	defer watchdog.Stop()
-	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) { o = live(rig, s) })
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
+		if s.ordinary {
+			o = liveOrdinarily(rig, s)
+		} else {
+			o = live(rig, s)
+		}
+	})
 	return o
 }
 
@@ -269,5 +313,5 @@ func TestReductionKeepsOnlyTheStepsThatMatter(t *testing.T) {
 	}
 	reduced := reduce(play(wholeSchedule(3)), 1000, play).schedule
 	require.Equal(t, "3:7,50,51", reduced.String())
-	require.Equal(t, reduced, parseSchedule(t, reduced.String()))
+	require.Equal(t, reduced, parseSchedule(t, reduced.String(), wholeSchedule))
 }

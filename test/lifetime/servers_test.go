@@ -43,17 +43,7 @@ type route struct {
 
 // start starts the servers other than brokers.
 func (s *site) start() {
-	config := remoting.ClientConfig{Dial: s.Net.Dialer(operatorHost)}
-	if s.grows {
-		config.Credentials = remoting.NewCredentials(superuser, superuserSecret)
-	}
-	s.operator = remoting.NewClient(config, slog.New(slog.DiscardHandler))
-	var addrs []string
-	for range pick(s.setup, 1, 2) {
-		n := s.StartNameServer(nil)
-		s.nameServers, addrs = append(s.nameServers, n), append(addrs, n.Addr())
-	}
-	s.admin = admin.New(s.operator, addrs)
+	s.startNameServers(pick(s.setup, 1, 2))
 	s.controllers = s.StartControllers(3, nil)
 	s.servers = slices.Concat(s.nameServers, s.controllers)
 	s.controllers = append(s.controllers, s.NewController("n3", nil))
@@ -63,19 +53,44 @@ func (s *site) start() {
 	}
 }
 
-// startGroup starts the brokers. Their timing is the default, except where a run would spend its time waiting.
-func (w *world) startGroup() {
+// startNameServers also connects the operator.
+func (s *site) startNameServers(count int) {
+	config := remoting.ClientConfig{Dial: s.Net.Dialer(operatorHost)}
+	if s.grows {
+		config.Credentials = remoting.NewCredentials(superuser, superuserSecret)
+	}
+	s.operator = remoting.NewClient(config, slog.New(slog.DiscardHandler))
 	var addrs []string
-	for _, n := range w.controllers {
+	for range count {
+		n := s.StartNameServer(nil)
+		s.nameServers, addrs = append(s.nameServers, n), append(addrs, n.Addr())
+	}
+	s.admin = admin.New(s.operator, addrs)
+}
+
+// controllerAddrs is the value of controllerAddr.
+func (s *site) controllerAddrs() string {
+	var addrs []string
+	for _, n := range s.controllers {
 		addrs = append(addrs, n.Addr())
 	}
+	return strings.Join(addrs, ";")
+}
+
+// smallStore keeps the files of a store small, because each one is held in memory.
+var smallStore = cluster.Keys{
+	"mappedFileSizeCommitLog": fmt.Sprint(logFileBytes), "mappedFileSizeConsumeQueue": "400", "maxHashSlotNum": "100", "maxIndexNum": "400",
+	"mappedFileSizeTimerLog": "5200",
+}
+
+// startGroup starts the brokers. Their timing is the default, except where a run would spend its time waiting.
+func (w *world) startGroup() {
+	maps.Copy(w.keys, smallStore)
 	maps.Copy(w.keys, cluster.Keys{
-		"enableControllerMode": "true", "controllerAddr": strings.Join(addrs, ";"), "inSyncReplicas": "2",
+		"enableControllerMode": "true", "controllerAddr": w.controllerAddrs(), "inSyncReplicas": "2",
 		"minInSyncReplicas": pick(w.setup, "1", "2"), "flushDiskType": pick(w.setup, "SYNC_FLUSH", "ASYNC_FLUSH"),
 		"enableEarlyElection": pick(w.setup, "true", "true", "true", "false"), "passOnMillis": pick(w.setup, "0", "2000"),
 		"slaveTimeout": "2000", "haMaxTimeSlaveNotCatchup": "6000", "checkSyncStateSetPeriod": "1000", "autoCreateTopicEnable": "false",
-		"mappedFileSizeCommitLog": fmt.Sprint(logFileBytes), "mappedFileSizeConsumeQueue": "400", "maxHashSlotNum": "100", "maxIndexNum": "400",
-		"mappedFileSizeTimerLog": "5200",
 	})
 	if w.grows {
 		w.keys["innerClientAuthenticationCredentials"] = fmt.Sprintf(`{"accessKey":%q,"secretKey":%q}`, superuser, superuserSecret)
@@ -259,14 +274,24 @@ func (w *world) addressed(cmd *protocol.Command) *protocol.Command {
 
 // invoke sends a client's request.
 func (w *world) invoke(addr string, cmd *protocol.Command) (*protocol.Command, error) {
+	return w.invokeFrom(w.Client, addr, cmd)
+}
+
+// invokeFrom is invoke for a client with connections of its own.
+func (w *world) invokeFrom(client *remoting.Client, addr string, cmd *protocol.Command) (*protocol.Command, error) {
 	ctx, cancel := context.WithTimeout(w.Context(), requestTime)
 	defer cancel()
-	return w.Client.Invoke(ctx, addr, w.addressed(cmd))
+	return client.Invoke(ctx, addr, w.addressed(cmd))
 }
 
 // call is invoke for a request whose only good response is a success. header may be nil.
 func (w *world) call(addr string, req protocol.Request, body []byte, header any) ([]byte, error) {
-	response, err := w.invoke(addr, protocol.NewRequest(req, body))
+	return w.callFrom(w.Client, addr, req, body, header)
+}
+
+// callFrom is call for a client with connections of its own.
+func (w *world) callFrom(client *remoting.Client, addr string, req protocol.Request, body []byte, header any) ([]byte, error) {
+	response, err := w.invokeFrom(client, addr, protocol.NewRequest(req, body))
 	switch {
 	case err != nil:
 		return nil, err

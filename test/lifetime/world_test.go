@@ -104,6 +104,8 @@ type world struct {
 	mode    *mode
 	storage *storage // nil in a run without a bucket
 
+	prioritized bool // the queues of busyTopic are priority levels
+
 	members []*cluster.Node
 	// destroyed is whether a store was destroyed since the group last had all its copies.
 	destroyed bool
@@ -124,10 +126,16 @@ type repair struct {
 	run func()
 }
 
+func newSite(rig *cluster.Cluster, seed uint64) *site {
+	return &site{
+		Cluster: rig, setup: rand.New(rand.NewPCG(seed, 0)), began: time.Now(),
+		outcome: outcome{effects: map[string]int{}, tally: tally{}, points: tally{}},
+	}
+}
+
 // live runs a schedule until its end or the first violation.
 func live(rig *cluster.Cluster, s schedule) outcome {
-	shared := &site{Cluster: rig, setup: rand.New(rand.NewPCG(s.seed, 0)), began: time.Now()}
-	shared.outcome = outcome{effects: map[string]int{}, tally: tally{}, points: tally{}}
+	shared := newSite(rig, s.seed)
 	shared.grows, shared.tiered, shared.mirrored = grows(s.seed), hasBucket(s.seed), hasMirror(s.seed)
 	if s.last != nil { // too short for a second group or site
 		shared.grows, shared.mirrored = false, false
@@ -135,21 +143,13 @@ func live(rig *cluster.Cluster, s schedule) outcome {
 	shared.start()
 	w := shared.addGroup(firstGroup, "m")
 	reached := 0
-	for ; reached < len(s.steps) && !w.failed(); reached++ {
-		if len(s.until) > 0 && !slices.ContainsFunc(s.until, func(kind string) bool { return !w.happened(kind) }) {
-			break
-		}
+	for ; reached < len(s.steps) && !w.failed() && !s.cutShort(w); reached++ {
 		if w.grows && len(w.groups) == 1 && s.steps[reached] >= growthStep(s.seed) && !w.grow() {
 			break
 		}
 		r := rand.New(rand.NewPCG(s.seed, uint64(1+s.steps[reached])))
 		g := w.groups[r.IntN(2)%len(w.groups)]
-		a := pick(r, g.deck...)
-		if s.favor != "" && s.steps[reached]%3 == 0 {
-			if favored, ok := g.named[pick(r, strings.Split(s.favor, ",")...)]; ok {
-				a = favored
-			}
-		}
+		a := s.draw(g, s.steps[reached], r)
 		if !leftOut(a) && (s.last == nil || a.name != sickenAction) { // a failure then names the right fault
 			g.step(s.steps[reached], a, r)
 		}
@@ -165,10 +165,16 @@ func live(rig *cluster.Cluster, s schedule) outcome {
 	return w.outcome
 }
 
-// addGroup starts a replica group with every feature. The ids of its messages begin with idPrefix.
-func (s *site) addGroup(name, idPrefix string) *world {
+// newWorld returns a replica group without members. The ids of its messages begin with idPrefix.
+func (s *site) newWorld(name, idPrefix string) *world {
 	w := &world{site: s, name: name, keys: cluster.Keys{}, named: map[string]action{}, clients: map[string]chan struct{}{}}
 	w.ledger = newLedger(idPrefix, w.violate)
+	return w
+}
+
+// addGroup starts a replica group with every feature.
+func (s *site) addGroup(name, idPrefix string) *world {
+	w := s.newWorld(name, idPrefix)
 	var actions []action
 	for _, f := range features {
 		actions = append(actions, f(w)...)
