@@ -2,11 +2,11 @@ package embed_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
@@ -26,12 +26,10 @@ func putOnSharedDisk(cfg *embed.Config, ratio float64) {
 		disk := vfs.NewCrashable()
 		disk.SetClock(time.Now)
 		disk.FillTo(ratio, 500<<30)
-		for key, value := range map[string]string{
+		maps.Copy(b.Settings, map[string]string{
 			"mappedFileSizeCommitLog": "1048576", "mappedFileSizeConsumeQueue": "20000", "maxHashSlotNum": "1000", "maxIndexNum": "4000",
 			"slaveTimeout": "60000", "enableEarlyElection": "false", "haMaxTimeSlaveNotCatchup": "60000", "haHousekeepingInterval": "60000",
-		} {
-			b.Settings[key] = value
-		}
+		})
 		cfg.Brokers[i] = b.OnDisk(disk)
 	}
 }
@@ -66,11 +64,14 @@ func TestQuickStartWorksOnANearlyFullDisk(t *testing.T) {
 					require.NoError(t, err)
 					require.Equal(t, "0", runtime["commitLogMinOffset"], "no unexpired message is deleted")
 				}
-				require.EventuallyWithT(t, func(c *assert.CollectT) {
+				for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) { // the third member may still be joining
 					problems, err := a.Health(t.Context())
-					require.NoError(c, err)
-					require.Empty(c, problems)
-				}, time.Minute, 50*time.Millisecond)
+					require.NoError(t, err)
+					if len(problems) == 0 {
+						break
+					}
+					require.True(t, time.Now().Before(deadline), "%v", problems)
+				}
 			})
 		}
 	}
