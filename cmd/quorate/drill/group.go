@@ -146,6 +146,7 @@ func memberKeys(cfg Config) map[string]string {
 		"brokerName": brokerName, "flushDiskType": "SYNC_FLUSH", "totalReplicas": strconv.Itoa(cfg.Replicas + 1), "inSyncReplicas": strconv.Itoa(cfg.InSync),
 		"slaveReadEnable": "true", "mappedFileSizeCommitLog": "4194304", "slaveTimeout": "1500",
 		"cleanFileForciblyEnable":     "false", // on a disk that others have filled, what is acknowledged stays until the ledger is read back
+		"diskSpaceWarningLevelRatio":  "98",    // as for standalone
 		"haReplicaStallTimeoutMillis": strconv.FormatInt(stallAfter.Milliseconds(), 10), "haSendHeartbeatInterval": "200", "syncBrokerMemberGroupPeriod": "200",
 	}
 }
