@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// healthPeriod is how often the broker checks its disk and its NameServers. A check does no I/O.
+	// healthPeriod is how often the broker checks its disk and its NameServers. A check does no I/O, except that
+	// it reads the time of the oldest record once per file while the disk is nearly full.
 	healthPeriod = 500 * time.Millisecond
 	// filesPeriod is how often the broker checks that its CommitLog files exist.
 	filesPeriod = 30 * time.Second
@@ -121,6 +122,9 @@ func (b *Broker) checkForcedDeletion() (since time.Duration, due bool) {
 	defer b.health.mu.Unlock()
 	p := b.store.DiskPressure()
 	active := p.Due || p.Near && b.conditions.Has(condition.ForcedDeletion)
+	if p.Near && !active { // a member that has restarted or rejoined is no healthier than before
+		_, active = b.store.LacksUnexpired()
+	}
 	b.setCondition(condition.ForcedDeletion, active, "%.1f %% used, and the limit is %d %%", p.UsedPercent, p.LimitPercent)
 	if !p.Due {
 		b.health.forcedSince = time.Time{}
