@@ -101,11 +101,6 @@ func (b *Broker) checkDisk(stands time.Duration) {
 	fsync := b.store.FsyncTimes().Sustained
 	slow := fsync >= fsyncSlow || fsync >= fsyncSuspect && b.health.slowDisk.outpaced.Load()
 	b.setCondition(condition.SlowFsync, slow && failed == nil, "the last three took at least %s each", fsync.Round(100*time.Millisecond))
-	unreadable := b.repair.Unreadable()
-	if unreadable == "" && b.health.slowDisk.readHangs.Load() {
-		unreadable = "a read has not returned for several seconds"
-	}
-	b.setCondition(condition.ReadErrors, unreadable != "", "%s", unreadable)
 	limit := b.cfg.Replication.HA.Stall
 	if !b.cfg.SyncFlush {
 		stands -= b.cfg.Store.FlushInterval

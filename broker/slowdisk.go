@@ -1,12 +1,14 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/peerlog"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
 )
 
@@ -30,13 +32,13 @@ const (
 
 // slowDisk holds the findings of watchSlowDisk.
 type slowDisk struct {
-	outpaced  atomic.Bool // as master, it flushed far more slowly than all other members, and it has not been fast since
-	readHangs atomic.Bool
-	shared    atomic.Bool               // another member's disk is or was slow too, so a hung read is no reason to hand over
-	asMaster  atomic.Pointer[time.Time] // when it last was outpaced or had a hung read as master
+	outpaced atomic.Bool               // as master, it flushed far more slowly than all other members, and it has not been fast since
+	shared   atomic.Bool               // another member's disk is or was slow too, so a hung read is no reason to hand over
+	asMaster atomic.Pointer[time.Time] // when it last was outpaced or had a hung read as master
 }
 
-// watchSlowDisk detects fsyncs that are slow only in comparison, and reads that hang (ADR 0039). It sends no request while the disk is fast.
+// watchSlowDisk detects fsyncs that are slow only in comparison, and reports reads that fail or hang (ADR 0039). It must not
+// use the disk itself, and sends no request while the disk is fast.
 func (b *Broker) watchSlowDisk(ctx context.Context) {
 	d := &b.health.slowDisk
 	var slowPolls int
@@ -65,7 +67,9 @@ func (b *Broker) watchSlowDisk(ctx context.Context) {
 				d.asMaster.Store(new(time.Now()))
 			}
 		}
-		d.readHangs.Store(hangs) // after shared, so that no heartbeat has the one without the other
+		// This follows the update of shared, so that no heartbeat has the one without the other.
+		unreadable := b.repair.Unreadable()
+		b.setCondition(condition.ReadErrors, hangs || unreadable != "", "%s", cmp.Or(unreadable, "a read has not returned for several seconds"))
 	}
 }
 
