@@ -69,7 +69,7 @@ var table = []Traits{
 	{Kind: ForcedDeletion, HandsOver: true, Summary: "the disk is so full that unexpired messages are deleted", Remedy: "free or add disk space"},
 	{
 		Kind: LogIncomplete, HandsOver: true, Summary: "the CommitLog lacks unexpired messages that another member has",
-		Remedy: "make room on the disk; with enableAutoRepair=true the broker then fetches them",
+		Remedy: "keep the other members running; with enableAutoRepair=true the broker fetches them",
 	},
 	{
 		Kind: NoGoodCopy, Stops: true, Summary: "messages are damaged and no reachable broker has a good copy",
