@@ -35,7 +35,9 @@ var _ = register(func(w *world) []action {
 			inbound := func(host, other string) { w.Net.CutOneWay(other, host) }
 			return w.partition(r, w.someServer(r), someOf(r, w.hosts()), pick(r, w.Net.CutOneWay, inbound))
 		}},
-		{name: "change latencies", weight: 3, run: w.changeLatencies},
+		{name: "change latencies", weight: 3, run: func(r *rand.Rand) bool {
+			return w.changeLatencies(r, pick(r, 2*time.Millisecond, 10*time.Millisecond, 60*time.Millisecond))
+		}},
 	}
 })
 
@@ -103,8 +105,7 @@ func (w *world) awaitSuccessor(old route) bool {
 }
 
 // changeLatencies gives each direction of each link a delay of its own. That is no fault, and stays.
-func (w *world) changeLatencies(r *rand.Rand) bool {
-	most := pick(r, 2*time.Millisecond, 10*time.Millisecond, 60*time.Millisecond)
+func (w *world) changeLatencies(r *rand.Rand, most time.Duration) bool {
 	w.notef("up to %s", most)
 	hosts := append(w.hosts(), clientHost)
 	for _, from := range hosts {

@@ -226,7 +226,7 @@ func (o *ordinary) checkElections() {
 }
 
 func isDiskHandOver(reason string) bool {
-	return strings.Contains(reason, "disk is full") || mentions(reason, condition.ForcedDeletion) || mentions(reason, condition.LogIncomplete)
+	return mentions(reason, condition.ForcedDeletion) || mentions(reason, condition.LogIncomplete)
 }
 
 func mentions(text string, kind condition.Kind) bool {

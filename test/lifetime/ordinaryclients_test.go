@@ -225,6 +225,8 @@ func (c *consumer) pull(topic string, queue, count int32) (received []*entry, er
 		c.notef("%s is moved from %d to %d in %s/%d by %s", c.id, from.offset, to, topic, queue, addr)
 	}
 	switch {
+	case p.stale && to == from.offset && to > 0 && c.leadsNoMore(addr):
+		return received, nil // the new master checks the position once it has the client's heartbeat
 	case !p.stale:
 		c.checkMove(from, to, "pull at "+addr)
 	case p.known: // the master may let a consumer that it does not know skip, as RocketMQ does
@@ -235,6 +237,11 @@ func (c *consumer) pull(topic string, queue, count int32) (received []*entry, er
 	}
 	p.stale = false
 	return received, nil
+}
+
+func (c *consumer) leadsNoMore(addr string) bool {
+	c.findMaster()
+	return c.master() != addr
 }
 
 // checkMove requires a reason if a consumer continues elsewhere than at its position.

@@ -22,7 +22,7 @@ func (o *ordinary) events() []action {
 		{name: "grow the log", weight: 4, run: o.amidClients(func(r *rand.Rand) bool { return o.growLog(2 + r.IntN(10)) })},
 		{name: "hours pass", weight: 2, run: func(r *rand.Rand) bool { return o.age(upTo(r, 3*retentionTime/2)) }},
 		{name: "recreate a topic", weight: 2, run: o.recreateTopic},
-		{name: "change latencies", weight: 1, run: o.changeLatencies},
+		{name: "change latencies", weight: 1, run: func(r *rand.Rand) bool { return o.changeLatencies(r, 10*time.Millisecond) }},
 	}
 	add := func(possible bool, name string, weight int, run func(*rand.Rand) bool) {
 		if possible {
@@ -176,11 +176,13 @@ func (o *ordinary) switchOver(r *rand.Rand) bool {
 	return err == nil
 }
 
-// growLog writes about one CommitLog file between two runs of the retention, so that deletion by size keeps up.
+// growLog lets deletion by size catch up after each file. A real disk takes far longer than these to get from 85% to 90%.
 func (o *ordinary) growLog(files int) (grown bool) {
+	deleting := func(n *cluster.Node) bool { return n.Running() && o.usedRatio(n) > forcedRatio }
 	for range files {
 		grown = o.fill(1, fillerTopic, nil) || grown
-		o.pass(time.Second)
+		o.pass(tick)
+		o.await(time.Minute, func() bool { return !slices.ContainsFunc(o.members, deleting) })
 	}
 	return grown
 }
@@ -227,10 +229,10 @@ func (o *ordinary) absence(r *rand.Rand) bool {
 	return o.bringUp(host)
 }
 
-// changeOtherFiles takes or frees up to 4% of a disk, which is too little to stop sends.
+// changeOtherFiles takes too little of a disk to stop sends, or frees enough for a member to fetch files again.
 func (o *ordinary) changeOtherFiles(r *rand.Rand) bool {
 	n := o.someMember(r)
-	o.fillTo(n, min(o.usedRatio(n), forcedRatio)+pick(r, 0.04, 0.04, -0.04))
+	o.fillTo(n, min(o.usedRatio(n), forcedRatio)+pick(r, 0.03, 0.03, -0.04, -0.2))
 	o.notef("the disk of %s is %.0f%% full", n, 100*o.usedRatio(n))
 	o.pass(3 * time.Second)
 	return true
