@@ -35,7 +35,7 @@ func TestHealthWaitsForChangesToSpread(t *testing.T) {
 
 func TestHealthIgnoresARetryTopicThatOnlySomeNameServersList(t *testing.T) {
 	t.Parallel()
-	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
 		first, _ := rig.StartNameServer(nil), rig.StartNameServer(nil)
 		rig.StaticGroup("g", 1, nil)
 		rig.OK(rig.Invoke(first.Addr(), &protocol.RegisterTopicRequest{Topic: admin.RetryPrefix + "lost"}, []byte(`{"queueDatas":[{"brokerName":"g"}]}`)))
