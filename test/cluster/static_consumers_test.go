@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -93,6 +95,8 @@ func TestConsumerOfAStaticQueueIsMovedBackFromALostTail(t *testing.T) {
 				r.send(c.kept)
 				require.NoError(t, r.client.Commit(t.Context(), "g", logicalQueue, 10000+int64(c.kept)))
 				r.b.Stop(0)
+				refusal := `{"file":"00000000000000000000","offset":0,"reason":"damaged record"}` // the next start follows a repair
+				require.NoError(t, vfs.WriteFile(r.b.Nodes[0].Disk, filepath.Join(r.b.Nodes[0].Dir, "quorate-refused"), []byte(refusal)))
 				r.b.Start(0)
 				r.b.Settled()
 				r.connect(client.Config{})
@@ -101,7 +105,8 @@ func TestConsumerOfAStaticQueueIsMovedBackFromALostTail(t *testing.T) {
 					r.move("a")
 					r.connect(client.Config{})
 				}
-				require.NoError(t, r.client.Commit(t.Context(), "g", logicalQueue, c.committed))
+				err := r.client.Commit(t.Context(), "g", logicalQueue, c.committed)
+				require.Equal(t, c.forwarded, err != nil, "a lowered commit fails only where its consumer group is unknown: %v", err)
 
 				got, err := r.client.Pull(t.Context(), client.PullRequest{Group: "g", Queue: logicalQueue, Offset: 10004})
 				require.NoError(t, err)
