@@ -301,12 +301,14 @@ ci: ALWAYS += test race-core
 READS_MARKDOWN := test check-gen compat deploy-test
 # A pass counts only for the same settings. They include make's own, because every target "passes" under -n or -i.
 ci full release: export SETTINGS = $(firstword -$(MAKEFLAGS)) $(sort $(filter-out FRESH=%,$(MAKEOVERRIDES))) $(TESTFLAGS) $(VERSION) \
-	$(RACE_SIZE) seed=$(QUORATE_SEED) cases=$(QUORATE_CASES) chaos=$(QUORATE_CHAOS) compat=$(QUORATE_COMPAT) model=$(QUORATE_MODEL)
+	$(RACE_SIZE) seed=$(QUORATE_SEED) cases=$(QUORATE_CASES) chaos=$(QUORATE_CHAOS) compat=$(QUORATE_COMPAT) model=$(QUORATE_MODEL) \
+	delete=$(QUORATE_DELETE_FOR)
 ci full release: export CI := 1
 # One cluster under systemd and one on Kubernetes. `make long` runs the others.
 release: export DEPLOY_SKIP := UnderLoad|Standby|SecuredRestore|VirtualIP|Helm4|ChartUses|ChartShrinks|ChartRefuses
 # One architecture per system: each further one costs over a CPU-minute on a cold cache.
 release: export PLATFORMS = linux/$(shell $(GO) env GOHOSTARCH) darwin/arm64 windows/amd64
 release: export LIFETIMES := 2000
+release: export QUORATE_DELETE_FOR := 10m
 ci full release:
 	@MAKE="$(MAKE)" GO="$(GO)" ALWAYS="$(ALWAYS)" READS_MARKDOWN="$(READS_MARKDOWN)" sh .ci/stages $(PHASES)

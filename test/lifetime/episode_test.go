@@ -148,8 +148,8 @@ func (e *episode) rejuvenate() {
 	}
 }
 
-// awaitRefills lets the members fetch the files that earlier steps have left at some of them only, and that are young again. A member
-// would rightly refuse to set such files aside, and a master that lacks them hands over.
+// awaitRefills lets the members fetch the files that earlier steps have left at some of them only, and that are young again. A master
+// that lacks them would hand over during the episode.
 func (e *episode) awaitRefills() bool {
 	equal := func() bool {
 		return !slices.ContainsFunc(e.members, func(n *cluster.Node) bool { return logBegin(n) != logBegin(e.members[0]) || e.reportsIncompleteLog(n) })
