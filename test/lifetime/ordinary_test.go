@@ -23,8 +23,9 @@ const (
 	// tick is how often the test looks at the cluster while it waits.
 	tick = 250 * time.Millisecond
 
-	// diskBytes makes a CommitLog file 1.6% of a disk, so that a few files fit between the limits of 75%, 85% and 90%.
-	diskBytes = 64 * logFileBytes
+	// diskBytes puts six CommitLog files between the start of deletion by size and the refusal of sends. A store's other files,
+	// such as its reserve, can grow by three of those at once.
+	diskBytes = 128 * logFileBytes
 	fileRatio = float64(logFileBytes) / diskBytes
 	// logFilesMin includes the preallocated ones. With fewer, the growth of the store's other files could fill a disk for good.
 	logFilesMin = 6
@@ -163,7 +164,7 @@ func (o *ordinary) startCluster() {
 	o.checkElections()
 	o.noteAdvice()
 	for _, n := range o.members {
-		o.fillTo(n, forcedRatio-float64(4+o.setup.IntN(12))*fileRatio)
+		o.fillTo(n, forcedRatio-float64(4+o.setup.IntN(16))*fileRatio)
 	}
 }
 
