@@ -22,7 +22,7 @@ const (
 // Only the client knows that message if its group is broadcasting or has no offset.
 func (o *op) includeBuffered(ctx context.Context) error {
 	d := &o.h.deps
-	if !o.rewound || o.place.physical {
+	if !o.rewound || o.place.physical || o.ignoresMoves() {
 		return nil
 	}
 	g, members, known := d.Clients.Consumers(o.group.Name)

@@ -72,12 +72,30 @@ func (o *op) redirection() (target int64, ok bool, err error) {
 	return target, ok, err
 }
 
-// reportMove records a response that changes the consumer's position. A consumer that only looks for its start is left out. So are tools,
-// and the parts of a static queue that another replica group holds, which records their moves itself.
-func (o *op) reportMove() {
+// concludeMove precedes every response, and acts on one that changes the consumer's position.
+func (o *op) concludeMove() {
 	if o.reply.Code != protocol.PullOffsetMoved {
 		return
 	}
+	o.reportMove()
+	if o.ignoresMoves() {
+		o.reply.Code = protocol.PullRetryImmediately
+	}
+}
+
+// ignoresMoves reports whether the client would answer PULL_OFFSET_MOVED with the same pull for ever. An older Java push consumer that
+// is broadcasting reads its former offset from its file again. It does follow the next offset of any other response, and keeps its buffer.
+func (o *op) ignoresMoves() bool {
+	if c := o.x.Command; c.Language != protocol.Java || c.Version >= protocol.Version5_3_1 || o.place.physical {
+		return false
+	}
+	g, _, _ := o.h.deps.Clients.Consumers(o.group.Name)
+	return g.MessageModel == protocol.Broadcasting && g.ConsumeType == protocol.ConsumePassively
+}
+
+// reportMove records the move. A consumer that only looks for its start is left out. So are tools,
+// and the parts of a static queue that another replica group holds, which records their moves itself.
+func (o *op) reportMove() {
 	d, p := &o.h.deps, &o.place
 	m := rewind.Move{Group: o.group.Name, Topic: o.topic.Name, QueueID: o.view.QueueID, From: o.view.QueueOffset, To: o.result.NextBegin, Reason: o.reason}
 	starts := m.From < 0 || m.From == 0 && d.Progress.Query(m.Group, m.Topic, m.QueueID) < 0

@@ -66,7 +66,7 @@ func (o *op) respond() {
 	}
 	o.reply.Code, o.reply.Remark, o.reply.Parts = code, r.Status.String(), o.parts
 	o.translate()
-	o.reportMove()
+	o.concludeMove()
 	o.reply.Ext = o.header()
 	if o.batch != nil { // both call written, now or later
 		o.batch.Respond(o.x, &o.reply)

@@ -112,7 +112,7 @@ func (o *op) away(fill func(context.Context) error) {
 		}
 		return o.includeBuffered(ctx)
 	}, func() {
-		o.reportMove()
+		o.concludeMove()
 		o.reply.Ext = o.header()
 		o.x.Respond(&o.reply)
 	})
