@@ -23,6 +23,8 @@ const (
 	// refillMarginPercent keeps a refilled disk this far below the use at which unexpired files are deleted or sends refused. Without
 	// it, the next appends would make retention delete the same file again.
 	refillMarginPercent = 5
+	// reportedPercentMin is the lowest use at which health checks report a disk, however low diskMaxUsedSpaceRatio is.
+	reportedPercentMin = 75
 )
 
 // ErrNoRoom means that the disk has no space to spare for an earlier CommitLog file.
@@ -145,7 +147,7 @@ func (s *Store) RefillFits() bool {
 }
 
 // checkRoom fails if that many more bytes in dir would leave its disk, or that of the ConsumeQueues, close to forced deletion or
-// within a point of diskMaxUsedSpaceRatio, at whose default health checks report the disk.
+// within a point of the use at which health checks report the disk.
 func (s *Store) checkRoom(dir string, bytes int64) error {
 	disk, err := s.fsys.Usage(dir)
 	use, useErr := s.diskUse()
@@ -154,7 +156,7 @@ func (s *Store) checkRoom(dir string, bytes int64) error {
 	}
 	disk.Free -= min(disk.Free, uint64(bytes))
 	r := s.retention.Load()
-	limit := min(r.DiskMaxUsedRatio-1, min(r.ForceRatio, r.WarnRatio)-refillMarginPercent)
+	limit := min(max(r.DiskMaxUsedRatio, reportedPercentMin)-1, min(r.ForceRatio, r.WarnRatio)-refillMarginPercent)
 	if percent := 100 * max(disk.UsedRatio(), use.queues); percent > float64(limit) {
 		return fmt.Errorf("%w: %.0f%% of the disk would be used, and the limit is %d%%", ErrNoRoom, percent, limit)
 	}

@@ -207,6 +207,19 @@ func TestAMasterWithoutRoomHoldsNoKindOfReader(t *testing.T) {
 	})
 }
 
+func TestALowRatioForExpiredFilesDoesNotPreventAFetch(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		g := startSized(rig, false, cluster.Keys{"diskMaxUsedSpaceRatio": "40", "inSyncReplicas": "2"}, 50, 50)
+		g.logs[0].percent.Store(45)
+		g.sendFiles(0, 4)
+		g.Stop(0)
+		require.NoError(t, g.Nodes[0].Disk.Remove(g.Nodes[0].Dir+"/commitlog/"+segment.Name(0)))
+		g.Start(0)
+		cluster.Wait(t, func() bool { return g.Runtime(0)["commitLogMinOffset"] == "0" })
+	})
+}
+
 func TestDeletedFilesComeBackOnlyWhileTheDiskStaysHealthy(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
