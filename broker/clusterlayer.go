@@ -106,8 +106,9 @@ const minorityAfter = 10 * time.Minute
 // same change, so the broker waits for a majority.
 //
 // A broker stays new until it has both that majority and messages, so it also gets a change that is made just before it registers.
+// One with neither messages nor settings is new at any start, as after a first start with a wrong namesrvAddr.
 func (l *clusterLayer) heard(copies []clustersettings.Copy, of int, log logid.ID, logIsEmpty bool) (declined map[string]string) {
-	l.isNew = l.isNew && (!l.fetched || logIsEmpty)
+	l.isNew = l.isNew && (!l.fetched || logIsEmpty) || logIsEmpty && l.saved.Document.Revision == 0
 	l.saved, declined = l.saved.Receive(copies, clustersettings.Group{Name: l.own.Identity.Name, LogIdentity: string(log)}, l.isNew)
 	l.fetched = l.fetched || 2*len(copies) > of || len(copies) > 0 && time.Since(l.began) >= minorityAfter
 	l.informed = l.informed || l.fetched

@@ -77,6 +77,9 @@ func (b Broker) row(d Document, key string, drifts bool) Row {
 		row.State, row.Reason = Unsupported, "the broker is RocketMQ or a release without cluster settings"
 	case its.set != set || its.value != wanted:
 		row.State, row.Reason = Differs, "the broker has not received the last change"
+		if len(b.Report.Declined) > 0 {
+			row.Reason = "the broker declines settings that may be another cluster's; see quorate cluster health"
+		}
 	case outcome.State != "":
 		row.State, row.Reason, row.Wanted = outcome.State, outcome.Reason, cmp.Or(wanted, outcome.Wanted)
 	case set:

@@ -227,6 +227,18 @@ func TestLaterGroupKeepsAndRestoresTheSettings(t *testing.T) {
 	})
 }
 
+func TestGroupThatFirstRanWithAWrongAddressGetsTheSettings(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := startSite(rig, "g")
+		s.change(values{"fileReservedTime": "200"})
+		h := rig.StaticGroup("h", 1, cluster.Keys{"namesrvAddr": rig.StartNameServer(nil).Addr()}).Nodes[0]
+		h.Stop()
+		h.Keys["namesrvAddr"] = s.nameServer.Addr()
+		h.Start()
+		cluster.Wait(t, func() bool { return s.value(h, "fileReservedTime") == "200" })
+	})
+}
+
 func TestNewGroupGetsAChangeThatIsBeingConfirmed(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		s := startSite(rig, "g")
