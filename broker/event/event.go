@@ -116,7 +116,11 @@ func Open(files Files, now func() time.Time, logger *slog.Logger) *Log {
 // Add records e and logs it.
 func (l *Log) Add(e Event) {
 	e.Reason = short(e.Reason)
-	l.logger.Info("event", "kind", e.Kind, "replica", e.Replica, "remote_addr", e.Addr, "from", e.From, "to", e.To, "reason", e.Reason)
+	if e.Kind == ConsumerMoved { // the log limits the lines of each message, and many moves must not hide other events
+		l.logger.Info("consumer moved", "kind", e.Kind, "reason", e.Reason)
+	} else {
+		l.logger.Info("event", "kind", e.Kind, "replica", e.Replica, "remote_addr", e.Addr, "from", e.From, "to", e.To, "reason", e.Reason)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last++
