@@ -480,7 +480,10 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	if b.authority != nil || b.role.Replica() {
 		missing = b.missing
 	}
-	var whole, leads func() bool
+	// After a crash, a static master shows the end of its log only once its replicas have confirmed it again.
+	recovered := b.store.Appended().Load()
+	whole := func() bool { return b.role.Replica() || b.store.Dispatched().Load() >= recovered }
+	var leads func() bool
 	if b.authority != nil {
 		whole = b.whole.Load
 		leads = func() bool {

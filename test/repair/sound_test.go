@@ -103,6 +103,21 @@ func TestAPowerCutMovesNoConsumerThatSawOnlyFlushedMessages(t *testing.T) {
 	})
 }
 
+func TestAStaticMasterMovesNoConsumerBeforeItsReplicaReturns(t *testing.T) {
+	runStatic(t, 2, nil, func(g *group) {
+		g.sendReadable(5, 5)
+		g.restart()
+		g.sendReadable(10, 15)
+		g.Kill(0)
+		g.Stop(1)
+		g.Start(0)
+		require.Len(g, g.consume(0), 5, "no checkpoint covers the others")
+		code, next := g.pullFrom(0, "running", 15)
+		require.Equal(g, protocol.PullNotFound, code)
+		require.Equal(g, "15", next)
+	})
+}
+
 func TestAnEarlyKillIsNoPowerCut(t *testing.T) {
 	for name, before := range map[string]func(g *group){
 		"a new store": func(*group) {},
