@@ -76,6 +76,7 @@ func (c Cluster) read(ctx context.Context) (v view, err error) {
 			}
 		}
 	}
+	v.addRetired(t.Groups)
 	v.site = inventory.Cluster{RPC: c.RPC, NameServers: c.Admin.AllNameServers(ctx)}
 	copies, err := clustersettings.Fetch(ctx, v.site, v.name)
 	for _, at := range copies {
@@ -102,6 +103,19 @@ func (v *view) add(g *admin.ReplicaGroup) error {
 	}
 	v.brokers = append(v.brokers, brokers...)
 	return nil
+}
+
+// addRetired makes a change apply to the retired replica groups too, because an operator can return them to service.
+func (v *view) addRetired(groups []*admin.ReplicaGroup) {
+	for _, g := range groups {
+		for _, m := range g.Members {
+			for name := range strings.SplitSeq(m.Runtime["retiredGroups"], ",") {
+				if g.Cluster == v.name && name != "" && !slices.ContainsFunc(v.groups, func(known clustersettings.Group) bool { return known.Name == name }) {
+					v.groups = append(v.groups, clustersettings.Group{Name: name})
+				}
+			}
+		}
+	}
 }
 
 func (c Cluster) choose(groups []*admin.ReplicaGroup) (string, error) {

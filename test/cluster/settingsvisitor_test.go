@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/vfs"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -224,6 +225,20 @@ func TestLaterGroupKeepsAndRestoresTheSettings(t *testing.T) {
 			return err == nil && s.entry(added) == want
 		})
 		require.NotContains(t, s.broker.Log()+h.Log(), "cluster settings declined")
+	})
+}
+
+func TestRetiredGroupReturnsWithTheSettings(t *testing.T) {
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		s := startSite(rig, "g")
+		retired := s.addGroup("h")
+		rig.OK(retired.SendTo(0, "T", "x", ""))
+		rig.OK(s.group.Ask(0, &protocol.ChangeScalingRequest{}, []byte(`{"retired":{"h":["`+retired.Addr(0)+`"]}}`)))
+		retired.Stop(0)
+		require.NoError(t, s.target.Admin.DeleteKV(t.Context(), inventory.Namespace, "h"))
+		s.change(values{"fileReservedTime": "100"})
+		retired.Start(0)
+		require.Equal(t, "100", s.value(retired.Nodes[0], "fileReservedTime"))
 	})
 }
 
