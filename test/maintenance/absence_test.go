@@ -69,7 +69,8 @@ func TestAMemberRejoinsAGroupThatDeletesBySize(t *testing.T) {
 				time.Sleep(15 * time.Second)
 				g.requireServed(g.Settled(), "late", 0)
 				if !strings.Contains(name, "refuses") {
-					require.LessOrEqual(t, g.begin(replica), g.begin(master), "the former store has displaced files of the new one")
+					const preallocated = 1 << 20 // a fast copy may prepare its next file earlier than the master does, and delete one more for it
+					require.LessOrEqual(t, g.begin(replica), g.begin(master)+preallocated, "the former store has displaced files of the new one")
 				}
 				for id := range g.Nodes {
 					require.Subset(t, []condition.Kind{condition.ForcedDeletion}, g.conditions(id))
