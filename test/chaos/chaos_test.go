@@ -32,7 +32,11 @@ type cluster struct {
 
 func start(t *testing.T, data string, set map[string]string, wrapper ...string) *cluster {
 	t.Helper()
-	keys := map[string]string{"flushDiskType": "SYNC_FLUSH", "mappedFileSizeCommitLog": "4194304", "defaultTopicQueueNums": "4"}
+	keys := map[string]string{
+		"flushDiskType": "SYNC_FLUSH", "mappedFileSizeCommitLog": "4194304", "defaultTopicQueueNums": "4",
+		// The disk limits of `quorate broker`, which standalone would raise.
+		"cleanFileForciblyEnable": "true", "diskMaxUsedSpaceRatio": "75", "diskSpaceCleanForciblyRatio": "85", "diskSpaceWarningLevelRatio": "90",
+	}
 	maps.Copy(keys, set)
 	binary, err := process.Build(t.Context(), t.TempDir())
 	require.NoError(t, err)
