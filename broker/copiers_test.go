@@ -98,19 +98,28 @@ func TestACopyStopsWaitingForAFormerMaster(t *testing.T) {
 	})
 }
 
-// The start of an empty log triggers this copy too, so only its failure shows that the join waits for it.
 func TestAReplicaDoesNotJoinWithoutTheQueueEnds(t *testing.T) {
+	testJoinAwaitsCopy(t, "quorate-queue-floors.tmp", func(g *replicaGroup) { g.send("T", "x", nil) })
+}
+
+func TestAReplicaDoesNotJoinWithoutTheCatalog(t *testing.T) {
+	testJoinAwaitsCopy(t, "tier.json.tmp", func(g *replicaGroup) { openArchived(g, 0) }, withBucket())
+}
+
+// The start of an empty log triggers these copies too, so only a failure to write their file shows that the join waits for them.
+func testJoinAwaitsCopy(t *testing.T, file string, fill func(*replicaGroup), changes ...func(*broker.Config)) {
+	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		g := startGroup(t)
+		g := startGroup(t, changes...)
 		g.createTopic("T", 1)
-		g.send("T", "x", nil)
+		fill(g)
 		g.roll()
 		g.runRetention()
 		m := g.addMember()
 		var refused atomic.Int64
 		m.disk.SetFault(func(_, name string) error {
-			if !strings.HasSuffix(name, "quorate-queue-floors.tmp") {
+			if !strings.HasSuffix(name, file) {
 				return nil
 			}
 			refused.Add(1)

@@ -131,7 +131,7 @@ var ordinaryMutants = map[string]struct {
 var joinMutants = map[string]string{
 	"users":      "TestDerivedStates/users/late_replica",
 	"queue ends": "TestAReplicaDoesNotJoinWithoutTheQueueEnds",
-	"archive":    "TestDerivedStates/archive/late_replica",
+	"archive":    "TestAReplicaDoesNotJoinWithoutTheCatalog",
 }
 
 // Without -mutants, this only checks that the edits still apply.
