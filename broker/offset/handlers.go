@@ -64,6 +64,8 @@ type Handlers struct {
 	Filtered *filtered.Offsets
 	// Starts lets a new group start at its timestamp; nil means that it starts as any other.
 	Starts Starts
+
+	firstStarts firstStarts
 }
 
 // Consumer is one online member of a consumer group.
@@ -102,13 +104,14 @@ func (h *Handlers) query(ctx context.Context, c remoting.Call[protocol.QueryCons
 		return nil, err
 	}
 	if offset >= 0 {
-		return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{Offset: offset}}, nil
+		return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{Offset: offset}, Ext: h.firstStartFields(r.ConsumerGroup, r.Topic)}, nil
 	}
 	minOffset, maxOffset, err := lookup.QueueBounds(h.Queues, r.Topic, r.QueueID)
 	if err != nil {
 		return nil, err
 	}
 	zeroAllowed := r.SetZeroIfNotFound == nil || *r.SetZeroIfNotFound
+	atTimestamp := zeroAllowed && h.startsAtTimestamp(ctx, c) // for every queue, because it notes the first start
 	if zeroAllowed && minOffset <= 0 {
 		young, err := lookup.InMemory(h.Queues, r.Topic, r.QueueID, 0)
 		if err != nil {
@@ -116,7 +119,7 @@ func (h *Handlers) query(ctx context.Context, c remoting.Call[protocol.QueryCons
 		}
 		queues, _ := h.Names.Queues(r.Topic)
 		unused := maxOffset == 0 && r.QueueID >= 0 && r.QueueID < queues
-		if unused || young && !h.startsAtTimestamp(ctx, c) {
+		if unused || young && !atTimestamp {
 			return &remoting.Reply{Header: &protocol.QueryConsumerOffsetResponse{}}, nil
 		}
 	}

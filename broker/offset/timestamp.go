@@ -2,51 +2,101 @@ package offset
 
 import (
 	"context"
+	"maps"
+	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
+// firstStartAge is how long the time of a group's first start is remembered. It covers the rebalances in which orderly members
+// get their locks.
+const firstStartAge = 10 * time.Minute
+
+// firstStartField is the field of a QUERY_CONSUMER_OFFSET response that has that time, in Unix milliseconds.
+const firstStartField = "quorateFirstStart"
+
 // Starts has the facts that decide whether a consumer starts at its own timestamp.
 type Starts interface {
 	// FromTimestamp reports whether a connection is a member of the group that has set CONSUME_FROM_TIMESTAMP.
 	FromTimestamp(group string, connection uint64) bool
-	// ConsumedElsewhere reports whether the group has an offset for the topic in another replica group. It waits for the network.
-	ConsumedElsewhere(ctx context.Context, group, topic string) (bool, error)
+	// OffsetElsewhere returns the fields of the response of another replica group in which the group has an offset for the topic, if
+	// there is one. It waits for the network.
+	OffsetElsewhere(ctx context.Context, group, topic string) (response protocol.ExtFields, found bool, err error)
 }
 
-// startsAtTimestamp is for a queue that has messages, and in which a group without an offset would start at 0. It reports whether the
-// client should search for its timestamp instead. That is right only for a group that is new to the topic: to any other the queue was
-// added, and a client that has restarted since then may have a timestamp after the queue's first messages. In doubt the result is
-// false, which skips nothing.
+// firstStarts remembers when groups with a timestamp were last seen without any offset in a topic.
+type firstStarts struct {
+	mu     sync.Mutex
+	millis map[[2]string]int64 // by group and topic
+}
+
+// get returns 0 if the group has not started in the topic within firstStartAge.
+func (s *firstStarts) get(group, topic string, now time.Time) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if at := s.millis[[2]string{group, topic}]; now.Sub(time.UnixMilli(at)) < firstStartAge {
+		return at
+	}
+	return 0
+}
+
+func (s *firstStarts) set(group, topic string, at int64, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	key := [2]string{group, topic}
+	if _, known := s.millis[key]; !known {
+		maps.DeleteFunc(s.millis, func(_ [2]string, at int64) bool { return now.Sub(time.UnixMilli(at)) >= firstStartAge })
+	}
+	if s.millis == nil {
+		s.millis = map[[2]string]int64{}
+	}
+	s.millis[key] = at
+}
+
+// firstStartFields lets the masters of other replica groups see that an offset is the result of a recent first start.
+func (h *Handlers) firstStartFields(group, topic string) protocol.ExtFields {
+	if at := h.firstStarts.get(group, topic, h.Table.now()); at > 0 {
+		return protocol.ExtFields{}.Add(firstStartField, strconv.FormatInt(at, 10))
+	}
+	return nil
+}
+
+// startsAtTimestamp is for a queue in which a group has no offset. It reports whether the client should search for its timestamp,
+// instead of starting at 0. That is right only if the queue had messages when the group was new to the topic. Any other queue was
+// added later, and a client that has restarted since then may have a timestamp after the queue's first messages. In doubt the result
+// is false, which skips nothing.
 func (h *Handlers) startsAtTimestamp(ctx context.Context, c remoting.Call[protocol.QueryConsumerOffsetRequest]) bool {
 	group, topic, queue := c.Header.ConsumerGroup, c.Header.Topic, c.Header.QueueID
 	if h.Starts == nil || !h.searchesByTime(c.Command.Language, topic) || !h.Starts.FromTimestamp(group, c.Conn.ID()) {
 		return false
 	}
-	if h.Table.Pulled(group, topic, queue) > 0 { // another member has started here, and has so far committed only in other queues
-		return true
-	}
-	added := len(h.Table.Offsets(group, topic)) > 0
-	if !added {
+	now := h.Table.now()
+	if len(h.Table.Offsets(group, topic)) == 0 {
 		if !c.Yield() {
 			return false
 		}
-		var err error
-		added, err = h.Starts.ConsumedElsewhere(ctx, group, topic)
+		elsewhere, found, err := h.Starts.OffsetElsewhere(ctx, group, topic)
 		c.Resume()
 		if err != nil {
-			h.Logger.Warn("cannot check whether the consumer group is new to the topic; it starts at the first message instead of its timestamp",
+			h.Logger.Warn("cannot check whether the consumer group is new to the topic; it may start at the first message instead of its timestamp",
 				"consumer_group", group, "topic", topic, "queue_id", queue, "error", err)
 			return false
 		}
+		if !found {
+			h.firstStarts.set(group, topic, now.UnixMilli(), now)
+			return true
+		}
+		if at, err := strconv.ParseInt(elsewhere.Get(firstStartField), 10, 64); err == nil {
+			h.firstStarts.set(group, topic, at, now)
+		}
 	}
-	if added && !h.replica() { // otherwise a pull without a commit would look like a start at the timestamp
-		h.Table.MergeMax(group, topic, queue, 0)
-	}
-	return !added
+	stored := h.Queues.StoreTime(topic, queue, 0)
+	return stored > 0 && stored < h.firstStarts.get(group, topic, now)
 }
 
 // searchesByTime reports whether a client is known to answer QUERY_NOT_FOUND with a search in this queue. In a retry topic it would go

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,8 +47,8 @@ func TestOnlyAGroupThatIsNewToATopicStartsAtItsTimestamp(t *testing.T) {
 			}
 			join(g, "g", protocol.ConsumeFromTimestamp)
 		}
+		time.Sleep(time.Second)
 		require.Equal(t, atTimestamp, start(a, "g", "S", 0))
-		require.Equal(t, atTimestamp, start(b, "g", "S", 0))
 		require.Equal(t, atZero, start(a, "g", "S", 3), "an unused queue")
 		fill(a, "%RETRY%g", 0)
 		require.Equal(t, atZero, start(a, "g", "%RETRY%g", 0), "the client would skip the retries")
@@ -57,10 +58,22 @@ func TestOnlyAGroupThatIsNewToATopicStartsAtItsTimestamp(t *testing.T) {
 		pull(a, 1)
 		a.OK(a.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "g", Topic: "S", CommitOffset: 1}, nil))
 		require.Equal(t, atTimestamp, start(a, "g", "S", 1), "a queue that changes hands before its first commit")
-		require.Equal(t, atZero, start(a, "g", "S", 2), "an added queue")
-		require.Equal(t, atZero, start(b, "g", "S", 0), "an added replica group")
-		pull(b, 0)
-		require.Equal(t, atZero, start(b, "g", "S", 0), "its consumer has stopped before the first commit")
+		require.Equal(t, atTimestamp, start(a, "g", "S", 2), "an orderly member gets its lock after another one's first commit")
+		require.Equal(t, atTimestamp, start(b, "g", "S", 0), "a client commits in one replica group before it starts in the next")
+		b.OK(b.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "g", Topic: "S", CommitOffset: 1}, nil))
+		require.Equal(t, atTimestamp, start(b, "g", "S", 1))
+		for _, g := range []*cluster.Group{a, b} {
+			fill(g, "S", 3)
+			require.Equal(t, atZero, start(g, "g", "S", 3), "a queue that got its first message after the start")
+		}
+
+		join(b, "old", protocol.ConsumeFromTimestamp)
+		a.OK(a.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "old", Topic: "S", CommitOffset: 1}, nil))
+		require.Equal(t, atZero, start(b, "old", "S", 0), "an added replica group")
+
+		time.Sleep(10 * time.Minute)
+		join(a, "g", protocol.ConsumeFromTimestamp)
+		require.Equal(t, atZero, start(a, "g", "S", 2), "the client may have restarted with a later timestamp")
 
 		join(a, "unsure", protocol.ConsumeFromTimestamp)
 		rig.Net.Cut(a.Nodes[0].Host(), b.Nodes[0].Host()) // a killed broker would leave the route, sooner or later
