@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/deletion"
@@ -68,15 +67,13 @@ func (b deletions) checkOffsetDeletion(s deletion.Subscription) error {
 	if err := b.groupSupports(feature.DeleteOffsets); err != nil {
 		return err
 	}
-	consumed := s.Topic
-	for _, prefix := range pop.RetryTopics(s.Group, "") { // POP consumers read a topic's retries without subscribing to them
-		consumed = strings.TrimPrefix(consumed, prefix)
+	if pop.Consumed(b.clients, s.Group, s.Topic) {
+		return protocol.Errorf(protocol.IllegalOperation, "deletion refused: a member of consumer group %s subscribes to topic %s; "+
+			"stop it or remove its subscription (see quorate group members)", s.Group, s.Topic)
 	}
-	for _, name := range []string{s.Topic, consumed} {
-		if b.clients.AnySubscribes(s.Group, name) {
-			return protocol.Errorf(protocol.IllegalOperation, "deletion refused: a member of consumer group %s subscribes to topic %s; "+
-				"stop it or remove its subscription (see quorate group members)", s.Group, name)
-		}
+	if b.clients.Online([]byte(s.Group)) && len(b.clients.Subscriptions(s.Group)) == 0 {
+		return protocol.Errorf(protocol.IllegalOperation, "deletion refused: consumer group %s has a member that chooses its own queues, "+
+			"as with assign(), so it may read topic %s; stop it first (see quorate group members)", s.Group, s.Topic)
 	}
 	return nil
 }

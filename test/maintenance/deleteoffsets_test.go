@@ -133,10 +133,11 @@ func TestOffsetDeletionIsRefused(t *testing.T) {
 		require.EqualValues(t, protocol.ServiceNotAvailable, g.deleteOffsets(1).Code, "at a static replica")
 
 		subscribe := func(client, topic string) (leave func()) {
-			body, err := json.Marshal(protocol.HeartbeatData{ClientID: client, ConsumerDataSet: []protocol.ConsumerData{{
-				GroupName: "cg", ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering,
-				SubscriptionDataSet: []protocol.SubscriptionData{{Topic: topic, SubString: "*", ExpressionType: "TAG"}},
-			}}})
+			consumer := protocol.ConsumerData{GroupName: "cg", ConsumeType: protocol.ConsumePassively, MessageModel: protocol.Clustering}
+			if topic != "" {
+				consumer.SubscriptionDataSet = []protocol.SubscriptionData{{Topic: topic, SubString: "*", ExpressionType: "TAG"}}
+			}
+			body, err := json.Marshal(protocol.HeartbeatData{ClientID: client, ConsumerDataSet: []protocol.ConsumerData{consumer}})
 			require.NoError(t, err)
 			conn := rig.NewClient()
 			ask := func(req protocol.Request, body []byte) {
@@ -147,7 +148,11 @@ func TestOffsetDeletionIsRefused(t *testing.T) {
 			ask(&protocol.HeartbeatRequest{}, body)
 			return func() { ask(&protocol.UnregisterClientRequest{ClientID: client, ConsumerGroup: "cg"}, nil) }
 		}
-		leave := subscribe("old release", "T")
+		leave := subscribe("assigns its queues", "")
+		require.EqualValues(t, protocol.IllegalOperation, g.deleteOffsets(0).Code)
+		leave()
+
+		leave = subscribe("old release", "T")
 		subscribe("new release", "U") // its heartbeat is the last
 		require.EqualValues(t, protocol.IllegalOperation, g.deleteOffsets(0).Code)
 		require.EqualValues(t, protocol.IllegalOperation, g.Ask(0, &protocol.DeleteOffsetsRequest{Group: "cg", Topic: "%RETRY%cg_T"}, nil).Code)
