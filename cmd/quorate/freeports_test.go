@@ -89,3 +89,10 @@ func TestTopicFlagRefusesAnInvalidName(t *testing.T) {
 		require.Empty(t, stdout)
 	}
 }
+
+func TestFreePortsRefusesAStoreThatCouldNotRestart(t *testing.T) {
+	t.Parallel()
+	code, _, stderr := command(t, "standalone", "--free-ports", "--nodes", "3", "--data", t.TempDir())
+	require.Equal(t, cli.ExitUsage, code, stderr)
+	require.Contains(t, stderr, "--controller-port")
+}

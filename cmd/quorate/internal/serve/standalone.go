@@ -177,6 +177,9 @@ func (f *standaloneFlags) config(cmd *cobra.Command) (embed.Config, error) {
 		cfg = embed.Cluster(dir, f.nodes)
 	}
 	if f.freePorts {
+		if f.nodes > 1 && !f.memory && !cmd.Flags().Changed("controller-port") {
+			return cfg, cli.Usagef("--free-ports with --nodes needs --memory or --controller-port, because Controllers store their addresses")
+		}
 		f.useFreePorts(cmd, cfg)
 	}
 	cfg.Host, cfg.Logger, cfg.Topics = f.host, f.logger(cmd), f.topics
