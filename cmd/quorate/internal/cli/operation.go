@@ -23,6 +23,11 @@ type Cluster struct {
 	Admin *admin.Client
 }
 
+// ClusterOf returns the cluster that WithGroup has connected to.
+func ClusterOf(g recovery.Group) Cluster {
+	return Cluster{inventory.Cluster{RPC: g.Client, NameServers: g.Admin.NameServers()}, g.Admin}
+}
+
 // Run is operation.Run for this cluster.
 func (c Cluster) Run(ctx context.Context, s operation.Spec, fn func(context.Context) error) error {
 	return operation.Run(ctx, s, fn, c.Cluster)
@@ -32,7 +37,7 @@ func (c Cluster) Run(ctx context.Context, s operation.Spec, fn func(context.Cont
 func WithCluster(cmd *cobra.Command, fn func(ctx context.Context, c Cluster) error) error {
 	defer Interruptible(cmd)()
 	return WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
-		return fn(ctx, Cluster{inventory.Cluster{RPC: g.Client, NameServers: g.Admin.NameServers()}, g.Admin})
+		return fn(ctx, ClusterOf(g))
 	})
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/membership"
 	"github.com/quorate/quorate/internal/membership/query"
 	"github.com/quorate/quorate/internal/recovery"
@@ -30,7 +29,7 @@ func newGroupMembers() *cobra.Command {
 		Example: "  quorate group members billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
-				return showMembers(ctx, cmd, cli.Cluster{Cluster: inventory.Cluster{RPC: g.Client, NameServers: g.Admin.NameServers()}, Admin: g.Admin}, args[0])
+				return showMembers(ctx, cmd, cli.ClusterOf(g), args[0])
 			})
 		},
 	}

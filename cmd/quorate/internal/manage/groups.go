@@ -48,7 +48,7 @@ func withReport(cmd *cobra.Command, topic string, report func(context.Context, *
 // withClusterReport is withReport for a report that also sends requests which admin.Client lacks.
 func withClusterReport(cmd *cobra.Command, topic string, report func(context.Context, cli.Cluster) error) error {
 	return cli.WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
-		c := cli.Cluster{Cluster: inventory.Cluster{RPC: g.Client, NameServers: g.Admin.NameServers()}, Admin: g.Admin}
+		c := cli.ClusterOf(g)
 		if err := report(ctx, c); err != nil {
 			return err
 		}
