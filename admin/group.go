@@ -66,6 +66,9 @@ func (c *Client) HasGroup(ctx context.Context, addr, group string) (bool, error)
 	return err == nil, err
 }
 
+// invisibleConsumer explains why a running consumer may be missing: a 5.x client sends heartbeats only to the brokers of its topics.
+const invisibleConsumer = "A running consumer reaches no broker while none of its topics exists: compare their names with quorate topic ls"
+
 // UnknownGroup is the ErrNotFound for a consumer group that no broker has.
 func UnknownGroup(group string) error {
 	return fmt.Errorf("consumer group %s %w; check the name with quorate group ls, or run quorate group create", group, ErrNotFound)
@@ -84,9 +87,12 @@ func (c *Client) GroupExists(ctx context.Context, group string) (bool, error) {
 	return false, err
 }
 
-// ExplainGroup rewords the error about a retry topic without a route, to tell a misspelt group from one that no consumer has joined.
+// ExplainGroup rewords the errors about a group without members: it is offline, misspelt, or no consumer has ever joined it.
 // It returns any other error unchanged.
 func (c *Client) ExplainGroup(ctx context.Context, group string, err error) error {
+	if Is(err, protocol.ConsumerNotOnline) {
+		return &explainedError{fmt.Sprintf("consumer group %s is not online: none of its consumers is connected. %s", group, invisibleConsumer), err}
+	}
 	if !Is(err, protocol.TopicNotExist) {
 		return err
 	}
@@ -94,9 +100,9 @@ func (c *Client) ExplainGroup(ctx context.Context, group string, err error) erro
 	case unknown != nil:
 		return err
 	case exists:
-		return &explainedError{fmt.Sprintf("the group exists, but no consumer of group %s has sent a heartbeat; start one or, to look up offsets, name the topic", group), err}
+		return &explainedError{fmt.Sprintf("the group exists, but no consumer of group %s has sent a heartbeat; start one or, to look up offsets, name the topic. %s", group, invisibleConsumer), err}
 	}
-	return &explainedError{UnknownGroup(group).Error(), errors.Join(err, ErrNotFound)}
+	return &explainedError{UnknownGroup(group).Error() + ". " + invisibleConsumer, errors.Join(err, ErrNotFound)}
 }
 
 // UserGroupTable is GroupTable without the groups of brokers and tools.

@@ -658,6 +658,9 @@ func TestFailuresSayWhatToDo(t *testing.T) {
 		{"group lag joined-by-none", cli.ExitFailed, "to look up offsets, name the topic"},
 		{"group members joined-by-none", cli.ExitFailed, "no consumer of group joined-by-none has sent a heartbeat"},
 		{"group members idle", cli.ExitFailed, "not online"},
+		{"group members idle", cli.ExitFailed, "none of its topics exists"},
+		{"group members never-seen", cli.ExitFailed, "none of its topics exists"},
+		{"group lag never-seen", cli.ExitFailed, "none of its topics exists"},
 		{"node ls", cli.ExitOK, " % "},
 		{"node config set broker-a inSyncReplica=2", cli.ExitFailed, `unknown key "inSyncReplica"; did you mean "inSyncReplicas"?`},
 	} {

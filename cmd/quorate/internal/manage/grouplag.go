@@ -107,6 +107,7 @@ func showQueueLag(ctx context.Context, cmd *cobra.Command, a *admin.Client, grou
 	}
 	if len(queues) == 0 && len(subscribed) == 0 {
 		cli.Note(cmd, "the brokers have no offsets of this group; if it broadcasts, its lag is unknown while its consumers are stopped")
+		cli.Note(cmd, "if a consumer is running, quorate group members %s says why it may be missing", group)
 	}
 	cli.Note(cmd, "total lag %d, consuming %.1f messages per second", total, stats.ConsumeTps)
 	return nil
