@@ -48,7 +48,7 @@ func (c *Client) nameServerViewOf(ctx context.Context, addr string) nameServerVi
 			v.err = err
 		}
 	}
-	// A NameServer lists a retry topic until it restarts, also one that the brokers have deleted or lost in a failover.
+	// A NameServer may list a retry topic until it restarts, because mqadmin deletes a consumer group only at the brokers.
 	v.kvDigest, v.topics = state.KVDigest, slices.DeleteFunc(sorted(list), func(topic string) bool { return strings.HasPrefix(topic, RetryPrefix) })
 	return v
 }
@@ -155,7 +155,8 @@ func (v nameServerView) compareTopics(views []nameServerView, add func(kind, ite
 			if has {
 				add("extra", topic, "it has a route that other NameServers lack: topic "+topic, "if the topic was deleted, repeat quorate topic delete")
 			} else {
-				add("missing", topic, "it lacks a route that other NameServers have: topic "+topic, "if the topic exists, check the brokers' logs and namesrvTopicsMax")
+				add("missing", topic, "it lacks a route that other NameServers have: topic "+topic,
+					"if the topic exists, check the brokers' logs and namesrvTopicsMax; otherwise quorate topic delete removes its route")
 			}
 		}
 	}

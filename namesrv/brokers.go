@@ -41,6 +41,10 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 	}
 	s.mu.Lock()
 	repeated := s.registeredAs(&r)
+	if _, quorate := c.Command.Ext.Lookup(protocol.FieldAnnouncement); quorate && !repeated && r.ID == route.MasterID && r.Version.StateVersion > 0 {
+		// A failover can lose a topic that was created just before. RocketMQ's brokers do not mark a split registration as partial.
+		s.table.DoubtGroup(r.Name)
+	}
 	out, err := s.table.Register(time.Now(), r)
 	if err == nil && !out.Stale && !repeated {
 		s.brokersChanged()

@@ -5,12 +5,29 @@ package route
 func (t *Table) Doubt(topic string) {
 	for name := range t.topics[topic] {
 		if g := t.groups[name]; g != nil {
-			if g.doubted == nil {
-				g.doubted = map[string]bool{}
-			}
-			g.doubted[topic] = false
+			g.doubt(topic)
 		}
 	}
+}
+
+// DoubtGroup makes the next complete registration of a replica group's master remove the routes that it lacks.
+func (t *Table) DoubtGroup(name string) {
+	g := t.groups[name]
+	if g == nil {
+		return
+	}
+	for topic, queues := range t.topics {
+		if _, has := queues[name]; has {
+			g.doubt(topic)
+		}
+	}
+}
+
+func (g *group) doubt(topic string) {
+	if g.doubted == nil {
+		g.doubted = map[string]bool{}
+	}
+	g.doubted[topic] = false
 }
 
 // Doubts reports whether the broker is a master that should register all its topics.
