@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
@@ -82,6 +83,20 @@ func (c *Client) ForgetBrokers(ctx context.Context, controllers []string, broker
 		return nil
 	}
 	return c.forgetRetirement(ctx, brokerName)
+}
+
+// ForgetProxy makes the NameServers forget the proxy at an address of the Inventory. One that still runs is soon recorded again.
+func (c *Client) ForgetProxy(ctx context.Context, addr string) error {
+	addrs := []string{addr}
+	for ip := range namesByIP(ctx, []string{hostOf(addr)}) { // NameServers know only its IP address
+		addrs = append(addrs, withHost(addr, ip))
+	}
+	for _, addr := range addrs {
+		if err := c.DeleteKV(ctx, inventory.ProxyNamespace, addr); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // forgetRetirement makes the other replica groups drop their record of a retired one. An outage of a new group with that name would

@@ -60,13 +60,21 @@ func (inv *Inventory) Notices() (all []Problem) {
 			all = append(all, Problem{e.addr, "NameServer was not checked, because it does not respond to this host: " + e.err.Error(), "check the host and the firewall", false})
 		}
 	}
-	for _, s := range inv.Of(RoleProxy) {
+	_, expiring := inv.certificateProblems(time.Now())
+	return slices.Concat(all, inv.ProxyNotices(), inv.nameServerListNotices(), inv.zoneNotices(), expiring)
+}
+
+// ProxyNotices is the part of Notices that reports the proxies that are down.
+func (inv *Inventory) ProxyNotices() (all []Problem) {
+	for _, s := range slices.Concat(inv.Of(RoleProxy), inv.LostProxies) {
 		if s.Err != nil {
-			all = append(all, Problem{s.String(), "proxy is unreachable: " + s.Err.Error(), "start it, or remove it from the context and the clients' address lists", false})
+			all = append(all, Problem{
+				s.String(), "proxy is unreachable: " + s.Err.Error(),
+				"start it; if it will not return, remove it from the context and the clients' address lists, and run quorate cluster forget --proxy " + s.Addr, false,
+			})
 		}
 	}
-	_, expiring := inv.certificateProblems(time.Now())
-	return slices.Concat(all, inv.nameServerListNotices(), inv.zoneNotices(), expiring)
+	return all
 }
 
 func (s *ControllerSet) peerListNotices() (all []Problem) {

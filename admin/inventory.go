@@ -72,6 +72,9 @@ type Inventory struct {
 	Topology
 	Servers []Server // each once: NameServers, Controllers, brokers, proxies
 
+	// LostProxies are down, and only the NameServers' records name them. They are not in Servers, so maintenance does not wait for them.
+	LostProxies []Server
+
 	nameServers, proxies []*entryPoint
 	foreign              []string // NameServers that brokers list, but that have only the brokers of another cluster
 }
@@ -141,16 +144,24 @@ func (inv *Inventory) addProxies(ctx context.Context, listed []string) {
 	}
 	names := namesByIP(ctx, hosts)
 	var proxies []Server
+	lost := map[string]bool{} // by address, which several entries may have once it is a name
 	for _, e := range inv.proxies {
 		if name := names[hostOf(e.addr)]; name != "" && !slices.Contains(hosts, hostOf(e.addr)) {
 			e.addr = withHost(e.addr, name)
 		}
-		if !slices.ContainsFunc(proxies, func(s Server) bool { return s.Addr == e.addr }) {
-			proxies = append(proxies, e.server(RoleProxy))
+		if _, known := lost[e.addr]; !known {
+			proxies, lost[e.addr] = append(proxies, e.server(RoleProxy)), true
 		}
+		lost[e.addr] = lost[e.addr] && e.lost
 	}
 	slices.SortFunc(proxies, func(a, b Server) int { return cmp.Compare(a.Addr, b.Addr) })
-	inv.Servers = append(inv.Servers, proxies...)
+	for _, s := range proxies {
+		if lost[s.Addr] {
+			inv.LostProxies = append(inv.LostProxies, s)
+		} else {
+			inv.Servers = append(inv.Servers, s)
+		}
+	}
 }
 
 // resolveTimeout bounds the lookups of namesByIP. A host whose lookup fails keeps its IP address as its name.
@@ -184,6 +195,7 @@ type entryPoint struct {
 	state   protocol.ServerState // empty for RocketMQ and earlier releases
 	foreign bool                 // a broker's address for a NameServer leads to another cluster from here
 	given   bool                 // it is one of the client's NameServers
+	lost    bool                 // only a record names it, and it does not respond as a proxy
 }
 
 func (w *crawl) entry(addr string) *entryPoint {
@@ -207,12 +219,20 @@ func (w *crawl) entry(addr string) *entryPoint {
 		for _, a := range e.announced(protocol.RoleBroker) {
 			follow(w, w.entries, a.NameServers, w.entry)
 		}
-		for _, a := range e.announced(protocol.RoleProxy) {
-			if w.followBrokers {
-				follow(w, w.entries, []string{a.Addr}, w.entry)
-			}
+		if w.followBrokers {
+			follow(w, w.entries, e.knownProxies(), w.entry)
 		}
 	})
+}
+
+// knownProxies returns the addresses of the proxies that a NameServer hears or remembers. Records spread to other hosts, so one
+// with a loopback address counts only at a local NameServer.
+func (e *entryPoint) knownProxies() []string {
+	addrs := slices.DeleteFunc(slices.Clone(e.state.RecordedProxies), func(addr string) bool { return isLoopback(addr) && !isLoopback(e.addr) })
+	for _, a := range e.announced(protocol.RoleProxy) {
+		addrs = append(addrs, a.Addr)
+	}
+	return addrs
 }
 
 // announced returns the announcements of one role, with addresses for use on this host. A broker must still be registered.
@@ -233,8 +253,11 @@ func (e *entryPoint) announced(role string) (all []protocol.Announcement) {
 
 // entryPoints returns each NameServer and proxy once, preferably under the address that other servers use.
 func (w *crawl) entryPoints() (nameServers, proxies []*entryPoint) {
-	named, announced := map[string]bool{}, map[string]string{}
+	named, isProxy, announced := map[string]bool{}, map[string]bool{}, map[string]string{}
 	for _, e := range w.entries {
+		for _, addr := range e.knownProxies() {
+			isProxy[addr] = true
+		}
 		for _, a := range e.announced(protocol.RoleBroker) {
 			for _, addr := range a.NameServers {
 				named[addr] = true
@@ -256,13 +279,15 @@ func (w *crawl) entryPoints() (nameServers, proxies []*entryPoint) {
 	seen := map[string]*entryPoint{}
 	for _, e := range slices.SortedFunc(maps.Values(w.entries), func(a, b *entryPoint) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.addr, b.addr)) }) {
 		instance := cmp.Or(e.state.Instance, announced[e.addr], e.addr)
+		listed := slices.Contains(w.client.proxies, e.addr)
 		switch same := seen[instance]; {
-		case e.foreign, w.isAlias(e):
+		case e.foreign, !isProxy[e.addr] && w.isAlias(e):
 			continue
 		case same != nil:
 			same.given = same.given || e.given
 			continue
-		case e.state.Role == protocol.RoleProxy, e.state.Role == "" && (announced[e.addr] != "" || slices.Contains(w.client.proxies, e.addr)):
+		case e.state.Role == protocol.RoleProxy, e.state.Role == "" && (isProxy[e.addr] || listed):
+			e.lost = e.state.Role == "" && !e.given && !listed && announced[e.addr] == ""
 			proxies = append(proxies, e)
 		default:
 			nameServers = append(nameServers, e)
@@ -280,9 +305,6 @@ func (w *crawl) isAlias(e *entryPoint) bool {
 	}
 	named, heardBy := map[string]int{}, map[string]map[string]bool{} // by broker: the length of its list, and the instances that know it
 	for _, other := range w.entries {
-		if slices.ContainsFunc(other.announced(protocol.RoleProxy), func(a protocol.Announcement) bool { return a.Addr == e.addr }) {
-			return false
-		}
 		for _, a := range other.announced(protocol.RoleBroker) {
 			if slices.Contains(a.NameServers, e.addr) {
 				named[a.Addr] = len(a.NameServers)

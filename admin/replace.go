@@ -104,10 +104,20 @@ func (r *replacer) awaitExpiry(ctx context.Context) error {
 		case i < 0 && r.group != "":
 			return nil
 		case i < 0:
-			return r.checkAnnouncements(inv)
+			return errors.Join(r.checkAnnouncements(inv), r.forgetOldProxies(ctx, inv, oldIPs))
 		}
 		return errors.Join(fmt.Errorf("%s is still listed", inv.Servers[i]), r.unregisterOld(ctx, inv))
 	})
+}
+
+// forgetOldProxies removes the NameServers' records of the proxies that were lost with the old host.
+func (r *replacer) forgetOldProxies(ctx context.Context, inv Inventory, oldIPs map[string]string) (err error) {
+	for _, s := range inv.LostProxies {
+		if r.onOld(s.Addr) || oldIPs[s.Host] != "" {
+			err = errors.Join(err, r.ForgetProxy(ctx, s.Addr))
+		}
+	}
+	return err
 }
 
 // checkAnnouncements fails while a NameServer still has a broker's earlier list of NameServers.

@@ -86,6 +86,11 @@ func (r *Roll) Outages() (all []string) {
 			all = append(all, fmt.Sprintf("the role %s is unavailable during a restart: that needs %d servers, and %d are known", role, minimum, n))
 		}
 	}
+	for _, s := range r.start.LostProxies {
+		if rolls(RoleProxy, "") {
+			all = append(all, fmt.Sprintf("%s is down, so it is left out and cannot take over clients", s))
+		}
+	}
 	for _, g := range r.start.Groups {
 		master := g.Members[0]
 		if rolls(RoleBroker, g.Name) && (!master.controlled() || master.HA == nil || len(g.Members) < 2 ||

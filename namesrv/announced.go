@@ -43,28 +43,51 @@ func newAnnouncements() *announcements {
 	return &announcements{instance: rand.Text(), byRole: map[string]map[string]announced{protocol.RoleBroker: {}, protocol.RoleProxy: {}}}
 }
 
-// add reports false for an unknown role, and if the role has announcementsMax other servers.
-func (t *announcements) add(now time.Time, a protocol.Announcement) bool {
+// add returns the announcement that is now in effect: one that was overtaken by the stop of the same instance is ignored.
+// It reports false for an unknown role, and if the role has announcementsMax other servers.
+func (t *announcements) add(now time.Time, a protocol.Announcement) (protocol.Announcement, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	servers := t.byRole[a.Role]
-	if _, known := servers[a.Addr]; !known {
+	switch last, known := servers[a.Addr]; {
+	case !known:
 		dropExpired(servers, now)
 		if servers == nil || len(servers) >= announcementsMax {
-			return false
+			return a, false
 		}
+	case last.Presence == protocol.PresenceStopped && last.Instance == a.Instance:
+		return last.Announcement, true
 	}
 	servers[a.Addr] = announced{a, now}
-	return true
+	return a, true
 }
 
+// proxyPresence returns the presence that the proxy at addr has announced within announcementLifetime, or "".
+func (t *announcements) proxyPresence(now time.Time, addr string) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if a := t.byRole[protocol.RoleProxy][addr]; now.Sub(a.at) <= announcementLifetime {
+		return a.Presence
+	}
+	return ""
+}
+
+func (t *announcements) dropProxy(addr string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.byRole[protocol.RoleProxy], addr)
+}
+
+// list leaves out the proxies that have stopped cleanly.
 func (t *announcements) list(now time.Time) (all []protocol.Announcement) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, servers := range t.byRole {
 		dropExpired(servers, now)
 		for _, a := range servers {
-			all = append(all, a.Announcement)
+			if a.Presence != protocol.PresenceStopped {
+				all = append(all, a.Announcement)
+			}
 		}
 	}
 	slices.SortFunc(all, func(a, b protocol.Announcement) int {
@@ -92,9 +115,14 @@ func (s *Server) noteAnnouncement(conn *remoting.Conn, cmd *protocol.Command) bo
 	for _, addr := range slices.Concat([]string{a.Addr}, a.NameServers, a.Unreachable) {
 		valid = valid && route.ValidAddr(addr)
 	}
-	if !valid || !s.announced.add(time.Now(), a) {
+	if valid {
+		a, valid = s.announced.add(time.Now(), a)
+	}
+	if !valid {
 		s.logger.Warn("server omitted from the inventory: its announcement is invalid or exceeds 4 KiB, or 1,024 servers of its role are listed",
 			"remote", conn.RemoteAddr())
+	} else if a.Role == protocol.RoleProxy {
+		s.noteProxy(a)
 	}
 	return true
 }
@@ -103,5 +131,6 @@ func (s *Server) serverState(context.Context, remoting.Call[protocol.GetServerSt
 	return body(protocol.ServerState{
 		Role: protocol.RoleNameServer, Instance: s.announced.instance, Announced: s.announced.list(time.Now()), KVDigest: s.kv.state.Load().digest,
 		CertificateExpiry: certexpiry.Unix(s.settings.fixed.TLS), Version: buildinfo.Version(), AwaitedGroups: s.awaitedGroups(),
+		RecordedProxies: s.recordedProxies(),
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/diagnostics"
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/namesrv/route"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -245,6 +246,9 @@ func (s *Server) getKV(_ context.Context, c remoting.Call[protocol.GetKVConfigRe
 func (s *Server) deleteKV(ctx context.Context, c remoting.Call[protocol.DeleteKVConfigRequest]) (*remoting.Reply, error) {
 	if err := s.kv.remove(ctx, c.Header.Namespace, c.Header.Key); err != nil {
 		return nil, err
+	}
+	if c.Header.Namespace == inventory.ProxyNamespace { // a forgotten proxy leaves at once, even if it has only just died
+		s.announced.dropProxy(c.Header.Key)
 	}
 	return &remoting.Reply{}, nil
 }

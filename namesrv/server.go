@@ -40,8 +40,9 @@ type Server struct {
 	figures   *figures
 	rescan    chan struct{} // the scan interval changed
 
-	unrecorded chan groupRecord // see noteGroup
-	arrived    *sync.Map        // names of the replica groups whose master registered within inventory.RegistrationWait
+	unrecorded   chan groupRecord // see noteGroup
+	proxyChanges chan proxyChange // see noteProxy
+	arrived      *sync.Map        // names of the replica groups whose master registered within inventory.RegistrationWait
 
 	started time.Time // of Run
 
@@ -75,7 +76,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 		settings: newSettings(cfg), kv: kv, announced: newAnnouncements(), fs: cfg.FS, logger: logger,
 		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(), gate: &gate,
 		table: route.New(tableConfig(cfg, cfg.Reloadable)), changed: make(chan struct{}), unrecorded: make(chan groupRecord, unrecordedMax),
-		arrived: new(sync.Map),
+		arrived: new(sync.Map), proxyChanges: make(chan proxyChange, announcementsMax),
 	}
 	if s.router, err = remoting.NewRouter(s.Routes()); err != nil {
 		return nil, fmt.Errorf("namesrv routes: %w", err)
@@ -107,6 +108,7 @@ func (s *Server) Run(ctx context.Context, listeners ...net.Listener) error {
 	group.Go(func() error { return s.expire(ctx) })
 	group.Go(func() error { return s.sendNotices(ctx) })
 	group.Go(func() error { return s.recordGroups(ctx) })
+	group.Go(func() error { return s.recordProxies(ctx) })
 	return errors.Join(group.Wait(), s.client.Close())
 }
 

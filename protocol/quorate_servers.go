@@ -16,11 +16,22 @@ const (
 	RoleProxy      = "proxy"
 )
 
+// Values of Announcement.Presence. A proxy of 0.4 sends none, and is not remembered, because it does not announce its stop either.
+const (
+	// PresenceHost asks the NameServer to remember a proxy until it announces its stop.
+	PresenceHost = "host"
+	// PresencePod is PresenceHost for a Kubernetes pod, whose replacement has another address.
+	PresencePod = "pod"
+	// PresenceStopped is the last announcement of a proxy that stops cleanly.
+	PresenceStopped = "stopped"
+)
+
 // Announcement is what a broker or a proxy reports to each of its NameServers.
 type Announcement struct {
 	Addr        string   `json:"addr"` // without a host, the NameServer adds the sender's IP address
 	Instance    string   `json:"instance,omitempty"`
 	NameServers []string `json:"nameServers"`
+	Presence    string   `json:"presence,omitempty"` // of a proxy
 	Role        string   `json:"role"`
 	Unreachable []string `json:"unreachable,omitempty"` // those of NameServers where a broker cannot register
 }
@@ -45,6 +56,9 @@ type ServerState struct {
 
 	// AwaitedGroups has the recorded replica groups that may be running, but have not had time to register since a NameServer's start.
 	AwaitedGroups []string `json:"awaitedGroups,omitempty"`
+
+	// RecordedProxies has the addresses of the proxies that a NameServer remembers, whether they run or not.
+	RecordedProxies []string `json:"recordedProxies,omitempty"`
 
 	// ReachedMasters has the addresses of the masters that respond to a proxy, while that proxy is ready.
 	ReachedMasters []string `json:"reachedMasters,omitempty"`

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"net"
+	"os"
 
 	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/certexpiry"
@@ -18,7 +19,11 @@ func (s *Server) announceAt(l net.Listener) error {
 	if net.ParseIP(host).IsUnspecified() {
 		host = ""
 	}
-	s.watcher.Self = &routes.Self{Addr: net.JoinHostPort(host, port), Instance: s.instance, Invoker: s.client}
+	presence := protocol.PresenceHost
+	if os.Getenv("KUBERNETES_SERVICE_HOST") != "" { // the kubelet sets it in every container
+		presence = protocol.PresencePod
+	}
+	s.watcher.Self = &routes.Self{Addr: net.JoinHostPort(host, port), Instance: s.instance, Presence: presence, Invoker: s.client}
 	return err
 }
 

@@ -140,6 +140,9 @@ func (s *Server) Run(ctx context.Context) error {
 	s.backlogs.Wait()
 	stopWatching()
 	watcher.Wait()
+	if ctx.Err() != nil { // otherwise a listener has failed
+		s.watcher.Leave(context.WithoutCancel(ctx))
+	}
 	s.forwarder.Close()
 	return errors.Join(err, s.client.Close(), s.relay.Close())
 }

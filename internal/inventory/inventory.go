@@ -24,6 +24,9 @@ const Namespace = "QUORATE_GROUPS"
 // group's retirement, as the Controllers' own record does.
 const ControlledNamespace = "QUORATE_CONTROLLED_GROUPS"
 
+// ProxyNamespace has the proxies that have not stopped cleanly: protocol.PresenceHost or PresencePod, by address.
+const ProxyNamespace = "QUORATE_PROXIES"
+
 // RegistrationWait exceeds the longest interval between two registrations of a broker, which is 60 s.
 const RegistrationWait = 65 * time.Second
 

@@ -81,7 +81,10 @@ func TestInventoryListsEachServerOnce(t *testing.T) {
 		require.Equal(t, nodeAddrs(dead...), serverAddrs(silent))
 
 		cluster.Wait(t, func() bool { return len(inventory(rig, a).Of(admin.RoleProxy)) == 0 }, "the announcement expires")
-		require.Error(t, inventory(rig, a.WithProxies(nodeAddrs(proxy))).Of(admin.RoleProxy)[0].Err)
+		require.Equal(t, nodeAddrs(proxy), serverAddrs(inventory(rig, a).LostProxies))
+		inv = inventory(rig, a.WithProxies(nodeAddrs(proxy)))
+		require.Error(t, inv.Of(admin.RoleProxy)[0].Err)
+		require.Empty(t, inv.LostProxies)
 	})
 }
 

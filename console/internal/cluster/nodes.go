@@ -43,7 +43,7 @@ func (v *View) nodes(ctx context.Context) (Page[Node], error) {
 		}
 	}
 	all.Items = append(all.Items, t.controllerNodes()...)
-	for _, s := range slices.Concat(t.Of(admin.RoleNameServer), t.Of(admin.RoleProxy)) {
+	for _, s := range slices.Concat(t.Of(admin.RoleNameServer), t.Of(admin.RoleProxy), t.LostProxies) {
 		all.ok(s.Addr, s.Err)
 		all.Items = append(all.Items, t.node(s.Role, "", s.Addr, s.Err))
 	}

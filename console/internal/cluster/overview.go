@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -85,7 +86,7 @@ func (v *View) Overview(ctx context.Context, _ *None) (Overview, error) {
 	}
 	o.merge(nodes.Partial, topics.Partial, consumers.Partial, stuck.Partial)
 	if !admin.Is(t.first, protocol.NoPermission) { // the health check would report a refusal as an outage
-		for _, p := range append(t.Problems(), t.Warnings()...) {
+		for _, p := range slices.Concat(t.Problems(), t.Warnings(), t.ProxyNotices()) {
 			o.Alarms = append(o.Alarms, Alarm(p))
 		}
 	}

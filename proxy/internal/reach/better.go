@@ -18,7 +18,7 @@ func (p *Prober) Successor(ctx context.Context) string {
 }
 
 // findBetter returns another proxy that reaches all of masters, or "". It asks the proxies themselves, because a NameServer
-// still lists one that stopped 30 s ago. The first good response ends the search, so a host that is cut off delays nothing.
+// still lists one that crashed 30 s ago. The first good response ends the search, so a host that is cut off delays nothing.
 func (p *Prober) findBetter(ctx context.Context, masters []string) (better string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -2,6 +2,7 @@ package routes
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
@@ -9,12 +10,17 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// announceInterval is a sixth of the time for which a NameServer keeps an announcement.
-const announceInterval = 5 * time.Second
+const (
+	// announceInterval is a sixth of the time for which a NameServer keeps an announcement.
+	announceInterval = 5 * time.Second
+	// leaveTimeout is what an unreachable NameServer adds to a stop.
+	leaveTimeout = time.Second
+)
 
 // Self is the proxy that a Watcher announces to the NameServers.
 type Self struct {
 	Addr, Instance string
+	Presence       string              // protocol.PresenceHost or PresencePod
 	Invoker        nameservers.Invoker // with the rights of a cluster member
 }
 
@@ -23,10 +29,35 @@ func (w *Watcher) sendPoll(ctx context.Context, v *view, cmd *protocol.Command) 
 	if w.Self == nil || !v.failing && time.Since(v.announced) < announceInterval {
 		return w.invoker.Invoke(ctx, v.addr, cmd)
 	}
-	text, err := fastjson.Marshal(protocol.Announcement{Role: protocol.RoleProxy, Addr: w.Self.Addr, Instance: w.Self.Instance, NameServers: w.list.Addrs()})
+	v.announced = time.Now()
+	return w.announce(ctx, v.addr, cmd, w.Self.Presence)
+}
+
+func (w *Watcher) announce(ctx context.Context, addr string, cmd *protocol.Command, presence string) (*protocol.Command, error) {
+	text, err := fastjson.Marshal(protocol.Announcement{
+		Role: protocol.RoleProxy, Addr: w.Self.Addr, Instance: w.Self.Instance, NameServers: w.list.Addrs(), Presence: presence,
+	})
 	if err != nil {
 		return nil, err
 	}
-	cmd.Ext, v.announced = cmd.Ext.Add(protocol.FieldAnnouncement, string(text)), time.Now()
-	return w.Self.Invoker.Invoke(ctx, v.addr, cmd)
+	cmd.Ext = cmd.Ext.Add(protocol.FieldAnnouncement, string(text))
+	return w.Self.Invoker.Invoke(ctx, addr, cmd)
+}
+
+// Leave announces a clean stop, so that the NameServers do not remember the proxy as down. One that misses it learns it from the others.
+func (w *Watcher) Leave(ctx context.Context) {
+	if w.Self == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, addr := range w.list.Addrs() {
+		wg.Go(func() {
+			if _, err := w.announce(ctx, addr, protocol.NewRequest(&protocol.GetBrokerClusterInfoRequest{}, nil), protocol.PresenceStopped); err != nil {
+				w.logger.Info("cannot notify a NameServer of the proxy's stop", "namesrv", addr, "error", err)
+			}
+		})
+	}
+	wg.Wait()
 }

@@ -51,6 +51,7 @@ func printCluster(cmd *cobra.Command, inv admin.Inventory, all bool) error {
 	if len(listed) > 0 && !configRead {
 		cli.Note(cmd, "warning: Controllers may be missing from the list, because no broker's configuration could be read; see quorate cluster health")
 	}
+	inv.Servers = append(inv.Servers, inv.LostProxies...)
 	if all {
 		return serverTable(inv.Servers, zoned).Print(cmd)
 	}

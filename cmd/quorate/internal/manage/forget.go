@@ -20,16 +20,28 @@ import (
 
 func newNodeForget() *cobra.Command {
 	var ids []int64
-	var controllers string
+	var controllers, proxy string
 	cmd := &cobra.Command{
-		Use: "forget REPLICA-GROUP", Short: "Remove a stopped broker from its replica group, or a whole stopped replica group from the cluster", Args: cli.Args(1, "REPLICA-GROUP"),
-		Long: "Remove brokers that will not return from the cluster's records, so that \"quorate cluster health\" no longer misses them.\n" +
+		Use: "forget {REPLICA-GROUP | --proxy ADDRESS}", Short: "Remove a stopped broker, replica group or proxy from the cluster's records",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if proxy == "" {
+				return cli.Args(1, "REPLICA-GROUP")(cmd, args)
+			}
+			if len(args) > 0 || len(ids) > 0 || controllers != "" {
+				return cli.Usagef("--proxy cannot be combined with a replica group, --id or --controller")
+			}
+			return nil
+		},
+		Long: "Remove brokers or a proxy that will not return from the cluster's records, so that \"quorate cluster health\" no longer misses them.\n" +
 			"With static replication, --id removes a replica from the list that each running member keeps.\n" +
 			"The brokers must be stopped. No message is deleted. --dry-run does not check write permissions.\n" +
 			"After the start of a NameServer, the command first waits up to 65 s for the running brokers to register.",
-		Example: "  quorate cluster forget broker-a --id 3\n  quorate cluster forget broker-b",
+		Example: "  quorate cluster forget broker-a --id 3\n  quorate cluster forget broker-b\n  quorate cluster forget --proxy 10.0.0.3:8080",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
+				if proxy != "" {
+					return forgetProxy(ctx, cmd, c.Admin, proxy)
+				}
 				if err := awaitRegistrations(ctx, cmd, c, args[0]); err != nil {
 					return err
 				}
@@ -45,7 +57,31 @@ func newNodeForget() *cobra.Command {
 	}
 	cmd.Flags().Int64SliceVar(&ids, "id", nil, "broker id, as quorate cluster health names it; repeatable (default: the whole replica group)")
 	cmd.Flags().StringVarP(&controllers, "controller", "a", "", "Controller addresses, separated by ';' (default: those of the running brokers)")
+	cmd.Flags().StringVar(&proxy, "proxy", "", "address of a proxy that is down, as quorate cluster health names it")
 	return cli.Guard(cmd)
+}
+
+// forgetProxy asks no question, because a proxy has no data and is recorded again when it returns.
+func forgetProxy(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr string) error {
+	inv, err := a.Inventory(ctx)
+	if err != nil {
+		return err
+	}
+	proxies := append(inv.Of(admin.RoleProxy), inv.LostProxies...)
+	i := slices.IndexFunc(proxies, func(s admin.Server) bool { return s.Addr == addr })
+	switch {
+	case i < 0:
+		return fmt.Errorf("proxy %q %w; quorate cluster ls lists the addresses", addr, admin.ErrNotFound)
+	case proxies[i].Err == nil:
+		return cli.Explained(fmt.Errorf("nothing was changed: proxy %s is running; stop it, and it leaves the list by itself", addr))
+	}
+	if err := cli.ApproveIf(cmd, false, "forget proxy "+addr); err != nil {
+		return err
+	}
+	if err := a.ForgetProxy(ctx, addr); err != nil {
+		return err
+	}
+	return cli.Emit(cmd, cli.Fields{"proxy": addr}, "forgot proxy %s; a context that names it still lists it", addr)
 }
 
 // awaitRegistrations waits while running brokers may not have registered with a restarted NameServer: those of the replica group, or
