@@ -11,6 +11,8 @@ type HealthReport struct {
 	Problems []Problem // as Health returns them
 	Notices  []Problem // they need attention, but the servers work
 	Scrubs   []Scrub
+	Servers  []Server       // as in Inventory, and then its LostProxies
+	Groups   []GroupSummary // sorted by name
 
 	ControllersDenied bool // their state was not checked
 }
@@ -23,13 +25,15 @@ func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 	}
 	tier, operations, settings := c.tierHealth(ctx, inv.Groups), c.operationHealth(ctx, inv.Groups), settingsHealth(inv.Groups)
 	scrubs, notices := inv.scrubs(time.Now())
+	var groups []GroupSummary
 	for _, g := range inv.Groups {
+		groups = append(groups, g.summary())
 		notices = append(notices, slices.Concat(g.conditions(severityNotice), g.spareNotices())...)
 	}
 	return HealthReport{
 		Problems: slices.Concat(operations.Problems, c.problems(ctx, inv), tier.Problems, settings.Problems), // an interrupted command may cause the others
 		Notices: slices.Concat(notices, inv.Notices(), tier.Notices, operations.Notices, settings.Notices, c.memberNotices(ctx, inv.Groups),
 			c.consumerWarnings(ctx, inv.Groups)),
-		Scrubs: scrubs, ControllersDenied: inv.deniedByControllers(),
+		Scrubs: scrubs, Servers: slices.Concat(inv.Servers, inv.LostProxies), Groups: groups, ControllersDenied: inv.deniedByControllers(),
 	}, nil
 }

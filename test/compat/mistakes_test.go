@@ -153,7 +153,7 @@ func TestCommandsNameTheMistakesOfConsumers(t *testing.T) {
 	})
 	health := m.text(t, "cluster health") // the exit code is 0
 	for group, kind := range want {
-		require.Contains(t, health, "consumer group "+group+" ")
+		require.Contains(t, health, "consumer group "+group+": ")
 		for _, command := range []string{"group members ", "group lag "} {
 			require.Contains(t, m.text(t, command+group), "problem ("+kind+")")
 		}
