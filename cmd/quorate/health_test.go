@@ -108,7 +108,7 @@ func TestHealthRemembersADeadProxy(t *testing.T) {
 		time.Sleep(announcementExpiry) // of fake time
 		require.Contains(t, s.must("cluster health"), "quorate "+forget)
 		require.Regexp(t, proxy.Addr()+" +unreachable", s.must("cluster ls"))
-		require.Contains(t, s.must("cluster roll --dry-run --exec {address}"), proxy.Addr()+" is down, so it is left out")
+		require.Contains(t, s.must("cluster roll --dry-run --exec {host}"), proxy.Addr()+" is down, so it is left out")
 		s.must(forget + " --dry-run")
 		require.Contains(t, s.must("cluster health"), "proxies 1 of 2")
 

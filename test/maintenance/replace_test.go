@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -152,6 +153,7 @@ func TestReplaceANameServerHost(t *testing.T) {
 		g.Nodes[down].Keys["namesrvAddr"] = strings.Join(nodeAddrs(survivor, old), ";")
 		a := admin.New(rig.Client, nodeAddrs(survivor))
 		require.NoError(t, a.PutKV(t.Context(), "n", "k", "v"))
+		require.NoError(t, a.PutKV(t.Context(), "QUORATE_PROXIES", old.Host()+":8080", protocol.PresenceHost), "a proxy that is lost with the host")
 		old.Stop()
 		require.True(t, controllerHealthSays(rig, old.Addr()+": NameServer is unreachable"))
 		successor := rig.StartNameServer(nil)
