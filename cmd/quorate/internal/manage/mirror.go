@@ -188,7 +188,8 @@ func newMirrorStatus() *cobra.Command {
 	return &cobra.Command{
 		Use: "status --to TARGET", Short: "Show how far each replica group of the target has copied", Args: cobra.NoArgs,
 		Long: "Show how far each replica group of the target has copied. It has every message that the source had at the time of the last round.\n" +
-			"SKIPPED counts messages that expired at the source first. PENDING counts delayed messages, timers and open transactions.",
+			"SKIPPED counts messages that expired at the source first. PENDING counts delayed messages, timers and open transactions.\n" +
+			"The command exits with 1 if a mirror has finished no round for a minute, as while its source is down.",
 		Example: "  quorate mirror status --to 10.1.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withMirrorTarget(cmd, func(ctx context.Context, to mirror.Cluster, broker string) error {
@@ -199,14 +200,13 @@ func newMirrorStatus() *cobra.Command {
 				t, list := cli.NewTable("broker", "state", "lag", "last round", "skipped", "pending"), []cli.Fields{}
 				for _, s := range groups {
 					t.Add(s.BrokerName, s.State, s.LagMessages, cli.TimeCell(s.RoundTime), s.Skipped, s.Pending)
-					list = append(list, mirrorFields(s))
+					list, err = append(list, mirrorFields(s)), errors.Join(err, checkRoundAge(s))
 				}
 				if cli.WantsJSON(cmd) {
 					return errors.Join(cli.PrintJSON(cmd.OutOrStdout(), list), err)
 				}
 				err = errors.Join(t.Print(cmd), err)
 				for _, s := range groups {
-					noteStaleRound(cmd, s)
 					noteMirrorProblems(cmd, s, s.State != protocol.MirrorPromoted)
 				}
 				return err
@@ -219,11 +219,12 @@ func roundAge(s mirror.GroupStatus) time.Duration {
 	return time.Duration(s.Now-s.RoundTime) * time.Millisecond
 }
 
-func noteStaleRound(cmd *cobra.Command, s mirror.GroupStatus) {
-	if s.State == protocol.MirrorFollowing && s.RoundTime > 0 && roundAge(s) > mirrored.RoundAgeMax {
-		cli.Note(cmd, "warning: %s: the last round was %s ago, so LAG may be out of date; check that quorate mirror run is running and reaches the source",
-			s.BrokerName, roundAge(s).Round(time.Second))
+func checkRoundAge(s mirror.GroupStatus) error {
+	if s.State != protocol.MirrorFollowing || s.RoundTime == 0 || roundAge(s) <= mirrored.RoundAgeMax {
+		return nil
 	}
+	return cli.Explained(fmt.Errorf("%s: the last round was %s ago, so LAG may be out of date; check that quorate mirror run is running and reaches the source",
+		s.BrokerName, roundAge(s).Round(time.Second)))
 }
 
 // noteMirrorProblems reports an unfinished cut-over and, with omissions, what the last round has not copied.
