@@ -42,6 +42,44 @@ func (c *Client) RemoveTopic(ctx context.Context, cluster, topic string) (later 
 	return later, nil
 }
 
+// RemoveRetryRoutes follows the deletion of a consumer group. It removes the route of each of its retry topics that no master has any more.
+func (c *Client) RemoveRetryRoutes(ctx context.Context, group string) error {
+	topics, err := c.Topics(ctx)
+	if refused(err) { // enableAllTopicList is off, so the retry topics of POP are not found
+		topics, err = []string{RetryPrefix + group}, nil
+	}
+	pop := PopRetryTopics(group, "")
+	for _, topic := range topics {
+		if topic == RetryPrefix+group || strings.HasPrefix(topic, pop[0]) || strings.HasPrefix(topic, pop[1]) {
+			err = errors.Join(err, c.removeStaleRoute(ctx, topic))
+		}
+	}
+	return err
+}
+
+// removeStaleRoute keeps the route unless the master of each replica group in it lacks the topic.
+func (c *Client) removeStaleRoute(ctx context.Context, topic string) error {
+	route, err := c.Route(ctx, topic)
+	if Is(err, protocol.TopicNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for _, b := range route.BrokerDatas {
+		if Master(b) == "" {
+			return nil
+		}
+		if _, err := c.TopicConfig(ctx, Master(b), topic); !Is(err, protocol.TopicNotExist) {
+			return err
+		}
+	}
+	targets, err := c.changeableNameServers(ctx)
+	if err == nil {
+		_, err = c.tell(ctx, targets, &protocol.DeleteTopicFromNamesrvRequest{Topic: topic})
+	}
+	return err
+}
+
 func (c *Client) checkDeletion(ctx context.Context, cluster, topic string) ([]*entryPoint, error) {
 	targets, err := c.changeableNameServers(ctx)
 	if err != nil || c.onlyGiven {

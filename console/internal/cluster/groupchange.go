@@ -142,9 +142,17 @@ func (v *View) UpdateGroup(ctx context.Context, in *GroupChange) (Done, error) {
 
 // DeleteGroup deletes a consumer group and its offsets.
 func (v *View) DeleteGroup(ctx context.Context, in *GroupRef) (Done, error) {
-	return v.changeGroup(ctx, in.Group, func(addr string, _ protocol.SubscriptionGroupConfig) error {
+	done, err := v.changeGroup(ctx, in.Group, func(addr string, _ protocol.SubscriptionGroupConfig) error {
 		return v.admin.DeleteGroup(ctx, addr, in.Group, true)
 	})
+	if err != nil {
+		return done, err
+	}
+	// The right to delete a group does not include changes at the NameServers, and a route without a topic is harmless.
+	if err := except(v.admin.RemoveRetryRoutes(ctx, in.Group), protocol.NoPermission); err != nil {
+		return done, fmt.Errorf("the group is deleted, but the NameServers may still list its retry topics: %w", err)
+	}
+	return done, nil
 }
 
 func (v *View) changeGroup(ctx context.Context, group string, change func(addr string, config protocol.SubscriptionGroupConfig) error) (Done, error) {

@@ -169,6 +169,9 @@ func newGroupDelete() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if !keep {
+					cli.Warn(cmd, "the NameServers may still list the group's retry topics", a.RemoveRetryRoutes(ctx, args[0]))
+				}
 				if kept {
 					cli.Note(cmd, "warning: topic %s remains: another group reads it, a consumer is still running, or the broker is RocketMQ; "+
 						"see quorate topic describe", retries)
