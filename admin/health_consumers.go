@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/membership/query"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -29,22 +30,29 @@ type StuckConsumer struct {
 	Age                  time.Duration // of the oldest unconsumed message
 }
 
-// subscriptionLag is a consumer group's backlog on one topic.
-type subscriptionLag struct {
-	protocol.TopicBacklog
+// subscription is a consumer group that reads a topic.
+type subscription struct{ group, topic string }
 
-	group string
+// masterLags is the lag of each subscription that has an offset at one master.
+type masterLags struct {
+	addr string
+	lags map[subscription]int64
+	err  error
 }
 
-// StuckConsumers lists the queues whose oldest unconsumed message is older than after, oldest first. It omits the replica groups
-// without a reachable master, and with an error returns what it could read.
+// StuckConsumers lists the queues whose oldest unconsumed message is older than after, oldest first. Where a consumer group has no offset
+// for a topic that it reads elsewhere, it counts from the start of the queue. It omits the replica groups without a reachable master,
+// and with an error returns what it could read.
 func (c *Client) StuckConsumers(ctx context.Context, groups []*ReplicaGroup, after time.Duration) (all []StuckConsumer, failure error) {
+	groups = slices.DeleteFunc(slices.Clone(groups), func(g *ReplicaGroup) bool { return !g.hasMaster() || g.Members[0].Err != nil })
+	masters := gather(groups, func(g *ReplicaGroup) masterLags { return c.lagsAt(ctx, g.Members[0].Addr) })
+	anywhere := map[subscription]int64{}
+	for _, m := range masters {
+		maps.Copy(anywhere, m.lags)
+	}
 	var mu sync.Mutex
-	concurrently(groups, func(g *ReplicaGroup) {
-		if !g.hasMaster() || g.Members[0].Err != nil {
-			return
-		}
-		found, err := c.stuckAt(ctx, g.Members[0].Addr, after)
+	concurrently(masters, func(m masterLags) {
+		found, err := c.stuckAt(ctx, m, anywhere, after)
 		mu.Lock()
 		defer mu.Unlock()
 		all, failure = append(all, found...), errors.Join(failure, err)
@@ -56,41 +64,71 @@ func (c *Client) StuckConsumers(ctx context.Context, groups []*ReplicaGroup, aft
 	return all, failure
 }
 
-func (c *Client) stuckAt(ctx context.Context, addr string, after time.Duration) (all []StuckConsumer, _ error) {
+func (c *Client) lagsAt(ctx context.Context, addr string) masterLags {
 	backlogs, err := c.Backlogs(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	var lagging []subscriptionLag
+	m := masterLags{addr, map[subscription]int64{}, err}
 	for group, topics := range backlogs {
 		for _, t := range topics {
-			if t.Lag > 0 && !IsSystemGroup(group) {
-				lagging = append(lagging, subscriptionLag{t, group})
+			if !IsSystemGroup(group) {
+				m.lags[subscription{group, t.Topic}] = t.Lag
 			}
 		}
 	}
-	slices.SortFunc(lagging, func(a, b subscriptionLag) int { return cmp.Compare(b.Lag, a.Lag) })
+	return m
+}
+
+func (c *Client) stuckAt(ctx context.Context, m masterLags, anywhere map[subscription]int64, after time.Duration) (all []StuckConsumer, _ error) {
+	if m.err != nil {
+		return nil, m.err
+	}
+	lagging := slices.DeleteFunc(slices.Collect(maps.Keys(m.lags)), func(s subscription) bool { return m.lags[s] <= 0 })
+	slices.SortFunc(lagging, func(a, b subscription) int { return cmp.Compare(m.lags[b], m.lags[a]) })
+	unread, unreadErr := c.withoutOffset(ctx, m, anywhere)
+	lagging = append(lagging, unread...)
 	for _, s := range lagging[:min(len(lagging), stuckChecksMax)] {
-		found, err := c.stuckQueues(ctx, addr, s, after)
+		found, err := c.stuckQueues(ctx, m.addr, s, after)
 		if err != nil && !Is(err, protocol.TopicNotExist, protocol.SubscriptionGroupNotExist) { // deleted meanwhile
 			return all, err
 		}
 		all = append(all, found...)
 	}
-	return all, nil
+	return all, unreadErr
 }
 
-func (c *Client) stuckQueues(ctx context.Context, addr string, s subscriptionLag, after time.Duration) (all []StuckConsumer, _ error) {
+// withoutOffset returns the subscriptions of other masters whose topic m has too. It leaves out lite and static topics, whose
+// consumers keep their offsets in other queues, and everything if the caller may not list topics.
+func (c *Client) withoutOffset(ctx context.Context, m masterLags, anywhere map[subscription]int64) (all []subscription, _ error) {
+	if len(m.lags) == len(anywhere) {
+		return nil, nil
+	}
+	table, err := c.TopicTable(ctx, m.addr)
+	if Is(err, protocol.NoPermission) {
+		return nil, nil
+	}
+	for s := range anywhere {
+		_, hasOffset := m.lags[s]
+		_, static := table.TopicQueueMappingDetailMap[s.topic]
+		if t, has := table.TopicConfigTable[s.topic]; has && !hasOffset && !static && t.Attributes["message.type"] != names.LiteMessageType {
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(a, b subscription) int {
+		return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
+	})
+	return all, err
+}
+
+func (c *Client) stuckQueues(ctx context.Context, addr string, s subscription, after time.Duration) (all []StuckConsumer, _ error) {
 	var body protocol.QueryConsumeTimeSpanBody
-	err := c.call(ctx, addr, &protocol.QueryConsumeTimeSpanRequest{Topic: s.Topic, Group: s.group}, nil, nil, &body)
+	err := c.call(ctx, addr, &protocol.QueryConsumeTimeSpanRequest{Topic: s.topic, Group: s.group}, nil, nil, &body)
 	old := slices.DeleteFunc(body.ConsumeTimeSpanSet, func(q protocol.QueueTimeSpan) bool { return q.DelayTime <= after.Milliseconds() || q.MinTimeStamp <= 0 })
 	if err != nil || len(old) == 0 {
 		return nil, err
 	}
-	stats, err := c.BrokerConsumeStats(ctx, addr, s.group, s.Topic)
+	stats, err := c.BrokerConsumeStats(ctx, addr, s.group, s.topic)
 	for _, span := range old {
 		if q, o := span.MessageQueue, stats.OffsetTable[span.MessageQueue]; o.BrokerOffset > o.ConsumerOffset {
-			all = append(all, StuckConsumer{s.group, s.Topic, q.BrokerName, q.QueueID, o.BrokerOffset - o.ConsumerOffset, time.Duration(span.DelayTime) * time.Millisecond})
+			all = append(all, StuckConsumer{s.group, s.topic, q.BrokerName, q.QueueID, o.BrokerOffset - o.ConsumerOffset, time.Duration(span.DelayTime) * time.Millisecond})
 		}
 	}
 	return all, err

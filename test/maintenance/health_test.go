@@ -59,3 +59,20 @@ func TestHealthNamesAStuckConsumerGroup(t *testing.T) {
 		require.Contains(t, fmt.Sprint(report.Notices), "consumer group billing a message has waited 10m")
 	})
 }
+
+func TestHealthCountsLagAtAReplicaGroupWithoutAnOffset(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
+		read, unread, a := rig.StaticGroup("read", 1, nil), rig.StaticGroup("unread", 1, nil), rig.Admin()
+		require.NoError(t, a.PutTopic(t.Context(), read.Addr(0), admin.NewTopic("T"), ""))
+		require.NoError(t, a.PutGroup(t.Context(), read.Addr(0), admin.NewGroup("billing")))
+		read.OK(read.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "billing", Topic: "T"}, nil))
+		unread.OK(unread.SendTo(0, "T", "unread", ""))
+		unread.OK(unread.SendTo(0, "Unsubscribed", "unread", ""))
+		time.Sleep(admin.StuckAfter + time.Second)
+		stuck, err := a.StuckConsumers(t.Context(), inventory(rig, a).Groups, admin.StuckAfter)
+		require.NoError(t, err)
+		require.Len(t, stuck, 1)
+		require.Equal(t, admin.StuckConsumer{Group: "billing", Topic: "T", Broker: "unread", Lag: 1, Age: stuck[0].Age}, stuck[0])
+	})
+}
