@@ -184,7 +184,7 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/mirror/") || strings.HasPrefix(s.rel, "internal/clusterconfig/") { // a client, for commands and the console
 		allowed = []string{"admin", "remoting", "protocol", "message"}
 	}
-	if strings.HasPrefix(s.rel, "internal/recovery/") { // a client, for commands
+	if strings.HasPrefix(s.rel, "internal/recovery/") || strings.HasPrefix(s.rel, "internal/forget/") { // a client, for commands
 		allowed = []string{"admin", "client", "remoting", "protocol", "message"}
 	}
 	if strings.HasPrefix(s.rel, "internal/mirror/mirrored/") { // shared with the broker

@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/forget"
 	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/protocol"
 )
 
 func newNodeForget() *cobra.Command {
@@ -42,16 +39,11 @@ func newNodeForget() *cobra.Command {
 				if proxy != "" {
 					return forgetProxy(ctx, cmd, c.Admin, proxy)
 				}
-				if err := awaitRegistrations(ctx, cmd, c, args[0]); err != nil {
-					return err
+				err := forgetBrokers(ctx, cmd, forget.Cluster(c), forget.Request{Name: args[0], IDs: ids, Controllers: admin.SplitAddresses(controllers)})
+				if _, complete := errors.AsType[forget.RefusalError](err); complete {
+					return cli.Explained(err)
 				}
-				f := forgetting{cmd: cmd, cluster: c, controllers: admin.SplitAddresses(controllers), name: args[0], ids: ids}
-				if controllers == "" && len(ids) > 0 {
-					if g := staticGroup(ctx, c.Admin, args[0]); g != nil {
-						return f.forgetStatic(ctx, g)
-					}
-				}
-				return f.run(ctx)
+				return err
 			})
 		},
 	}
@@ -84,126 +76,53 @@ func forgetProxy(ctx context.Context, cmd *cobra.Command, a *admin.Client, addr 
 	return cli.Emit(cmd, cli.Fields{"proxy": addr}, "forgot proxy %s; a context that names it still lists it", addr)
 }
 
-// awaitRegistrations waits while running brokers may not have registered with a restarted NameServer: those of the replica group, or
-// those that know its Controllers or its retirement. A NameServer that stops responding keeps its last state. A registered master ends
-// the wait, because it names its own Controllers.
-func awaitRegistrations(ctx context.Context, cmd *cobra.Command, c cli.Cluster, name string) error {
-	awaiting := map[string]bool{}
-	note := sync.OnceFunc(func() {
+func forgetBrokers(ctx context.Context, cmd *cobra.Command, c forget.Cluster, r forget.Request) error {
+	err := c.AwaitRegistrations(ctx, r.Name, sync.OnceFunc(func() {
 		cli.Note(cmd, "a NameServer has just started; waiting up to %.0f s for the running brokers to register", inventory.RegistrationWait.Seconds())
-	})
-	for deadline := time.Now().Add(inventory.RegistrationWait); time.Now().Before(deadline) && ctx.Err() == nil; lifecycle.Sleep(ctx, time.Second) {
-		maps.Copy(awaiting, c.Awaiting(ctx))
-		if !slices.Contains(slices.Collect(maps.Values(awaiting)), true) {
-			break
-		}
-		if groups, err := inventory.Registered(ctx, c.Cluster); err == nil && groups[name].State() == inventory.Up {
-			break
-		}
-		note()
-	}
-	if ctx.Err() != nil {
-		return cli.Explained(fmt.Errorf("nothing was changed: %w", context.Cause(ctx)))
-	}
-	return nil
-}
-
-// forgetting is a request to remove brokers from the records of the Controllers, or a replica group also from those of the NameServers.
-type forgetting struct {
-	cmd         *cobra.Command
-	cluster     cli.Cluster
-	controllers []string // empty: those of the running brokers
-	name        string
-	ids         []int64  // empty: the whole replica group
-	warnings    []string // collected by a dry run
-}
-
-func (f *forgetting) run(ctx context.Context) error {
-	plan, err := f.cluster.Admin.PlanForget(ctx, f.controllers, f.name)
-	if err != nil && !errors.Is(err, admin.ErrNotFound) {
+	}))
+	if err != nil {
 		return err
 	}
-	listed := len(plan.IDs)
-	plan.IDs = slices.DeleteFunc(plan.IDs, func(id int64) bool { return len(f.ids) > 0 && !slices.Contains(f.ids, id) })
+	plan, err := c.Plan(ctx, r)
+	if err != nil {
+		return err
+	}
+	var shown []string
+	if cli.DryRun(cmd) || !plan.Empty() {
+		if err := approveForget(cmd, plan); err != nil {
+			return err
+		}
+		approved := plan
+		if plan, err = c.Plan(ctx, r); err != nil { // a broker or a NameServer may have started during the question
+			return err
+		}
+		if err := plan.Within(approved); err != nil {
+			return err
+		}
+		shown = approved.Warnings
+	}
+	for _, warning := range plan.Warnings {
+		if !slices.Contains(shown, warning) {
+			cli.Note(cmd, "warning: %s", warning)
+		}
+	}
+	if err := c.Apply(ctx, plan); err != nil {
+		return err
+	}
+	result := cli.Fields{"broker": r.Name, "forgotten": append([]int64{}, plan.IDs...), "replica_group_removed": plan.RemovesGroup}
+	if plan.Empty() {
+		return cli.Emit(cmd, result, "nothing to forget")
+	}
+	return cli.Emit(cmd, result, "forgot %s", plan.Subject())
+}
+
+// approveForget asks the question, or ends a dry run as the real run would end.
+func approveForget(cmd *cobra.Command, plan forget.Plan) error {
 	switch {
-	case listed == 0:
-		return f.forgetUnlisted(ctx, plan.Retired, err)
-	case len(plan.IDs) == 0:
-		return f.forgetNothing()
+	case plan.Empty():
+		return cli.Approve(cmd, "forget nothing", plan.Warnings...)
+	case plan.Remains != nil && cli.DryRun(cmd):
+		return fmt.Errorf("the Controller at %s would forget its brokers of %s, but the replica group would remain: %w", plan.Controllers[0], plan.Name, plan.Remains)
 	}
-	return f.forgetListed(ctx, plan, len(plan.IDs) == listed)
-}
-
-// checkRegistrations is the last check before a replica group is removed. A NameServer may have restarted since awaitRegistrations,
-// or not have responded to it.
-func (f *forgetting) checkRegistrations(ctx context.Context, retired bool) error {
-	for addr, awaiting := range f.cluster.Awaiting(ctx) {
-		if awaiting {
-			return cli.Explained(fmt.Errorf("nothing was changed: NameServer %s has just started, and running brokers may not have registered yet; "+
-				"repeat the command in a minute", addr))
-		}
-	}
-	groups, err := inventory.Read(ctx, f.cluster.Cluster)
-	switch {
-	case err != nil && retired:
-		return err
-	case !retired && groups[f.name].Recorded:
-		return nil
-	}
-	return f.checkMasters(ctx, groups) // none if Controllers were named without any NameServer
-}
-
-// checkMasters is for a replica group that may be retired. The other replica groups record that, and each needs a master to drop its record.
-func (f *forgetting) checkMasters(ctx context.Context, groups inventory.Groups) error {
-	for _, g := range groups.Sorted() {
-		switch {
-		case g.BrokerName == f.name || g.State() == inventory.Up:
-		case g.State() == inventory.NoMaster && len(f.retiredAddrs(ctx, g)) > 0:
-			return f.refusal("is recorded as retired by " + g.BrokerName + ", which has no master; repeat the command when it has one")
-		default:
-			f.warn("replica group %s has no master, and may still count %s as retired; when it has one, repeat the command%s",
-				g.BrokerName, f.name, cli.Only(len(f.ids) > 0, " without --id"))
-		}
-	}
-	return nil
-}
-
-// retiredAddrs returns the addresses that g records for the retired replica group. It returns none if g does not respond.
-func (f *forgetting) retiredAddrs(ctx context.Context, g inventory.Group) []string {
-	var status protocol.ScalingStatus
-	if f.cluster.Call(ctx, g.Reader(), &protocol.GetScalingRequest{}, nil, &status) != nil {
-		return nil
-	}
-	return status.State.Retired[f.name]
-}
-
-// warn prints a warning. A dry run collects it instead, because its result lists all warnings.
-func (f *forgetting) warn(format string, args ...any) {
-	if cli.DryRun(f.cmd) {
-		f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
-		return
-	}
-	cli.Note(f.cmd, "warning: "+format, args...)
-}
-
-// noteUnreadRecords only warns, because Controllers can be named without any NameServer.
-func (f *forgetting) noteUnreadRecords(err error) {
-	f.warn("the NameServers may still record replica group %s; when they respond, repeat the command%s: %v",
-		f.name, cli.Only(len(f.ids) > 0, " without --id"), err)
-}
-
-func (f *forgetting) forgetNothing() error {
-	f.warn("the Controllers know no such broker; see quorate cluster controllers status")
-	return f.reportNothing()
-}
-
-func (f *forgetting) reportNothing() error {
-	if err := cli.ApproveIf(f.cmd, false, "forget nothing", f.warnings...); err != nil {
-		return err
-	}
-	return cli.Emit(f.cmd, f.result(nil, false), "nothing to forget")
-}
-
-func (f *forgetting) result(forgotten []int64, removed bool) cli.Fields {
-	return cli.Fields{"broker": f.name, "forgotten": append([]int64{}, forgotten...), "replica_group_removed": removed}
+	return cli.Approve(cmd, "forget "+plan.Subject(), plan.Warnings...)
 }
