@@ -16,19 +16,15 @@ func (c *Client) site() inventory.Cluster {
 // unregistered names the replica groups of a cluster ("" is every cluster) that are not among the registered ones. RocketMQ's mqadmin
 // does not know of a stopped static group, so its scripts only get a warning.
 func (c *Client) unregistered(ctx context.Context, cluster string, registered []protocol.BrokerData) (names []string, err error) {
-	groups := inventory.Groups{}
-	for _, b := range registered {
-		if len(b.BrokerAddrs) > 0 {
-			groups[b.BrokerName] = inventory.Group{BrokerData: b}
-		}
+	var clusters []string
+	if cluster != "" {
+		clusters = []string{cluster}
 	}
-	groups, err = inventory.Complete(ctx, c.site(), groups)
-	for _, g := range groups.Sorted() {
-		switch {
-		case g.State() != inventory.Down, cluster != "" && g.Cluster != cluster:
-		case c.onlyGiven && !g.Controlled:
+	groups, err := inventory.Complete(ctx, c.site(), inventory.Of(registered))
+	for _, g := range groups.Stopped(clusters...) {
+		if c.onlyGiven && !g.Controlled {
 			operation.Warnf(ctx, "replica group %s is down, so the command missed it; repeat it when the group runs", g.BrokerName)
-		default:
+		} else {
 			names = append(names, g.BrokerName)
 		}
 	}

@@ -1,5 +1,6 @@
-// Package admin has every administrative operation as a Go function: each is one or a few requests to NameServers and
-// brokers. It prints nothing and decides nothing; commands choose what to call and how to show it.
+// Package admin has the administrative operations as Go functions. Most are one or a few requests to NameServers and brokers. It also
+// has the rules of the health check, and workflows such as a roll, a replacement and a retirement. It prints nothing. New operations go
+// into packages under internal.
 package admin
 
 import (

@@ -123,7 +123,7 @@ func clusterNames(ctx context.Context, a *admin.Client, placeholder string) (nam
 	if placeholder == "TOPIC" {
 		return a.Topics(ctx)
 	}
-	info, err := a.Cluster(ctx)
+	info, err := a.Cluster(ctx) //nolint:forbidigo // completion must be quick, and may be partial
 	if placeholder == "CLUSTER" {
 		return info.Names(), err
 	}

@@ -77,6 +77,33 @@ func (all Groups) Sorted() []Group {
 	return slices.SortedFunc(maps.Values(all), func(a, b Group) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
 }
 
+// Stopped returns the groups of the given clusters that are Down, in name order. Without a cluster, every cluster counts.
+func (all Groups) Stopped(clusters ...string) []Group {
+	return slices.DeleteFunc(all.Sorted(), func(g Group) bool {
+		return g.State() != Down || len(clusters) > 0 && !slices.Contains(clusters, g.Cluster)
+	})
+}
+
+// Of returns the groups of registrations that the caller has read.
+func Of(registered []protocol.BrokerData) Groups {
+	all := Groups{}
+	for _, b := range registered {
+		if len(b.BrokerAddrs) > 0 {
+			all[b.BrokerName] = Group{BrokerData: b}
+		}
+	}
+	return all
+}
+
+// AddRecords adds the entries of Namespace.
+func (all Groups) AddRecords(records map[string]string) {
+	for name, cluster := range records {
+		g := all.orDown(name, cluster)
+		g.Recorded = true
+		all[name] = g
+	}
+}
+
 // DownError is the refusal of a change that would miss a stopped replica group.
 func DownError(name string) error {
 	return fmt.Errorf("replica group %s is down, so the change would miss it; start it, or run quorate cluster forget %[1]s if it is permanently lost", name)
@@ -171,11 +198,7 @@ func Complete(ctx context.Context, c Cluster, registered Groups) (Groups, error)
 		g.Controlled = true
 		all[listed.Broker] = g
 	}
-	for name, cluster := range records { // a record outranks a retirement, which would have deleted it
-		g := all.orDown(name, cluster)
-		g.Recorded = true
-		all[name] = g
-	}
+	all.AddRecords(records) // a record outranks a retirement, which would have deleted it
 	return all, cmp.Or(err, context.Cause(ctx))
 }
 

@@ -114,7 +114,7 @@ func permanent(err error) bool {
 // replicaGroups returns the registered replica groups by name. With topics, it reads their routes, which a proxy serves too.
 func (c Cluster) replicaGroups(ctx context.Context, topics []string) (map[string]protocol.BrokerData, error) {
 	if len(topics) == 0 {
-		info, err := c.admin.Cluster(ctx)
+		info, err := c.admin.Cluster(ctx) //nolint:forbidigo // it locates one master, and a missing one is an error
 		return info.BrokerAddrTable, notNameServer(err)
 	}
 	groups := map[string]protocol.BrokerData{}

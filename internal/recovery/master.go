@@ -33,7 +33,7 @@ type Group struct {
 
 // Master returns the address of the group's master.
 func (g Group) Master(ctx context.Context) (string, error) {
-	info, err := g.Admin.Cluster(ctx)
+	info, err := g.Admin.Cluster(ctx) //nolint:forbidigo // a stopped replica group fails as not found
 	if err != nil {
 		return "", err
 	}

@@ -35,17 +35,17 @@ type registry struct {
 
 func (v *View) registry(ctx context.Context) (registry, error) {
 	return cached(ctx, v, live, "registry", func(ctx context.Context) (r registry, err error) {
-		if r.cluster, err = v.admin.Cluster(ctx); err != nil {
+		if r.cluster, err = v.admin.Cluster(ctx); err != nil { //nolint:forbidigo // the stopped replica groups are added below
 			return r, fmt.Errorf("cannot query the NameServer: %w", err)
 		}
 		r.brokers = readers(r.cluster.All())
 		v.noteVanished(ctx, &r)
 		records, err := v.admin.KVs(ctx, inventory.Namespace)
 		r.ok("NameServer", except(err, protocol.QueryNotFound, protocol.RequestCodeNotSupported))
-		for _, name := range sortedKeys(records) {
-			if len(r.cluster.BrokerAddrTable[name].BrokerAddrs) == 0 {
-				r.ok(name, errVanished)
-			}
+		groups := inventory.Of(r.cluster.All())
+		groups.AddRecords(records) // the Controllers are left out, because every page waits for the registry
+		for _, g := range groups.Stopped() {
+			r.ok(g.BrokerName, errVanished)
 		}
 		return r, nil
 	})

@@ -53,7 +53,7 @@ func (v *View) groupConfigs(ctx context.Context, group string) (byAddr map[strin
 	if admin.IsSystemGroup(group) {
 		return nil, 0, invalidf("%s is a system group, which brokers and tools depend on", group)
 	}
-	info, err := v.admin.Cluster(ctx)
+	info, err := v.admin.Cluster(ctx) //nolint:forbidigo // EachMaster checks for stopped replica groups
 	if err != nil {
 		return nil, 0, err
 	}

@@ -16,7 +16,7 @@ var ErrCredentials = errors.New("wrong user name or password")
 // Authenticators returns the addresses of the brokers that check credentials. anonymous must not sign its requests. The error is
 // nil only if one was found, or if all brokers responded.
 func Authenticators(ctx context.Context, anonymous *admin.Client) (addrs []string, _ error) {
-	info, err := anonymous.Cluster(ctx)
+	info, err := anonymous.Cluster(ctx) //nolint:forbidigo // only a running broker can check credentials
 	if err != nil || len(info.All()) == 0 {
 		return nil, cmp.Or(err, errors.New("no broker is registered"))
 	}

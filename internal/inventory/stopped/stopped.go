@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/nameservers"
@@ -30,11 +29,11 @@ func Check(ctx context.Context, c inventory.Cluster, s Scope) (missed error) {
 	} else if err != nil {
 		return fmt.Errorf("cannot list the replica groups: %w", err)
 	}
-	for _, g := range groups.Sorted() {
-		concerned := len(s.Route) == 0 || slices.ContainsFunc(s.Route, func(b protocol.BrokerData) bool { return b.Cluster == g.Cluster })
-		if !concerned || g.State() != inventory.Down {
-			continue
-		}
+	var clusters []string
+	for _, b := range s.Route {
+		clusters = append(clusters, b.Cluster)
+	}
+	for _, g := range groups.Stopped(clusters...) {
 		down := fmt.Errorf("replica group %s is down, so the command missed %[1]s; start it and repeat the command, "+
 			"or run quorate cluster forget %[1]s if it is permanently lost", g.BrokerName)
 		if s.WarnOfStatic && !g.Controlled {

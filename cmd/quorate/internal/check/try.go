@@ -130,7 +130,7 @@ Connect a program:
 // createTopic creates a topic on every master and waits for its route.
 func (t *trial) createTopic(ctx context.Context, name string, attributes ...string) error {
 	err := cli.WithAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
-		addrs, err := a.Masters(ctx, "")
+		addrs, err := a.Masters(ctx, "") //nolint:forbidigo // the trial uses the replica groups that run
 		if err != nil {
 			return err
 		}

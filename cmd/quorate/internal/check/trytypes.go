@@ -127,7 +127,7 @@ func (t *trial) lite(ctx context.Context, p *client.Producer, queues []client.Qu
 // prepareLite creates the parent and its group, unless a broker has LMQ disabled. RocketMQ would then accept sends and deliver none.
 func (t *trial) prepareLite(ctx context.Context) error {
 	err := cli.WithAdmin(t.cmd, func(ctx context.Context, a *admin.Client) error {
-		addrs, err := a.Masters(ctx, "")
+		addrs, err := a.Masters(ctx, "") //nolint:forbidigo // the trial uses the replica groups that run
 		if err != nil {
 			return err
 		}

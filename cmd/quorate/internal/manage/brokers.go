@@ -89,7 +89,7 @@ func registered(ctx context.Context, a *admin.Client, broker string) (map[int64]
 	if isAddress(broker) {
 		return map[int64]string{admin.MasterID: broker}, nil
 	}
-	info, err := a.Cluster(ctx)
+	info, err := a.Cluster(ctx) //nolint:forbidigo // a stopped replica group fails as not found
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func oneBroker(ctx context.Context, a *admin.Client, named []string) (string, er
 	if len(named) > 0 {
 		return masterOf(ctx, a, named[0])
 	}
-	info, err := a.Cluster(ctx)
+	info, err := a.Cluster(ctx) //nolint:forbidigo // only a running broker can be queried
 	if err != nil {
 		return "", err
 	}
@@ -169,7 +169,7 @@ func onBroker(cmd *cobra.Command, named []string, fn func(context.Context, *admi
 // chosen lists the masters that -c and -b select, without the groups that have none. Make changes with eachMaster.
 func chosen(ctx context.Context, a *admin.Client, cluster, broker string) ([]string, error) {
 	if broker == "" {
-		return a.Masters(ctx, cluster)
+		return a.Masters(ctx, cluster) //nolint:forbidigo // eachMaster checks for stopped replica groups
 	}
 	addr, err := masterOf(ctx, a, broker)
 	return []string{addr}, err

@@ -206,10 +206,11 @@ func newGroupConfig() *cobra.Command {
 		Example: "  quorate group config billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {
-				addrs, err := a.Masters(ctx, "")
+				addrs, err := a.Masters(ctx, "") //nolint:forbidigo // checkComplete names the stopped replica groups
 				if err != nil {
 					return err
 				}
+				cli.Warn(cmd, "showing only the running replica groups", checkComplete(cmd, ""))
 				t := cli.NewTable("broker", "enable", "from min", "broadcast", "orderly", "retry queues", "retry max", "attributes")
 				var lacking []string
 				for _, addr := range addrs {

@@ -154,7 +154,7 @@ func readerCell(r admin.QueueReaders) any {
 func nextMessages(ctx context.Context, a *admin.Client, stats protocol.ConsumeStats, queues []protocol.MessageQueue) (map[protocol.MessageQueue]*client.Received, error) {
 	ctx, cancel := context.WithTimeout(ctx, nextMessagesTimeout)
 	defer cancel()
-	info, err := a.Cluster(ctx)
+	info, err := a.Cluster(ctx) //nolint:forbidigo // it only locates queues that brokers have listed
 	if err != nil {
 		return nil, err
 	}

@@ -96,7 +96,7 @@ func (s *groupSource) lags(ctx context.Context, a *admin.Client, group string) (
 }
 
 func readGroupSources(ctx context.Context, c cli.Cluster) (sources []*groupSource, _ error) {
-	info, err := c.Admin.Cluster(ctx)
+	info, err := c.Admin.Cluster(ctx) //nolint:forbidigo // withClusterReport checks for stopped replica groups
 	if err != nil {
 		return nil, err
 	}

@@ -102,7 +102,7 @@ func (c *liteGroupChange) warn(cmd *cobra.Command, text string) {
 
 // liteParentOf returns the topic to which a group is bound. It is empty if no master says; the caller's own requests then report why.
 func liteParentOf(ctx context.Context, a *admin.Client, group string) string {
-	masters, err := a.Masters(ctx, "")
+	masters, err := a.Masters(ctx, "") //nolint:forbidigo // any master that has the group will do
 	if err != nil {
 		return ""
 	}

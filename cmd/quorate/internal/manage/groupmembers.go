@@ -77,7 +77,7 @@ func subscriptionsCell(all []membership.Subscription) string {
 func readMembers(ctx context.Context, c cli.Cluster, name string) (membership.Group, error) {
 	route, unrouted := c.Admin.Route(ctx, admin.RetryPrefix+name)
 	if admin.Is(unrouted, protocol.TopicNotExist) {
-		if info, err := c.Admin.Cluster(ctx); err == nil {
+		if info, err := c.Admin.Cluster(ctx); err == nil { //nolint:forbidigo // a stopped broker has no clients
 			route.BrokerDatas = info.All()
 		}
 	} else if unrouted != nil {

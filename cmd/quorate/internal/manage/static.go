@@ -125,7 +125,7 @@ func (c *topicChange) putStatic(ctx context.Context, r *cli.Results, a *admin.Cl
 		}
 		addrs = append(addrs, found...)
 	}
-	info, err := a.Cluster(ctx)
+	info, err := a.Cluster(ctx) //nolint:forbidigo // it only names the chosen masters
 	if err != nil {
 		return err
 	}

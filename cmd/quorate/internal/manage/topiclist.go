@@ -26,7 +26,7 @@ func newTopicList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				info, err := a.Cluster(ctx)
+				info, err := a.Cluster(ctx) //nolint:forbidigo // checkComplete names the stopped replica groups
 				if err != nil {
 					return err
 				}
