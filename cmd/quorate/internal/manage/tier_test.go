@@ -17,7 +17,7 @@ func TestRetentionWithoutATier(t *testing.T) {
 	c := newSession(t, quoratetest.Start(t))
 	hours := func() any { return c.Rows("topic show orders")[0]["retention_hours"] }
 	c.Await(0, "topic create orders --retention 30d --attributes +message.type=NORMAL", "retention 30d", "warning", "tieredStoreUrl")
-	c.Await(0, "topic show orders", "30d", "message.type=NORMAL,reserve.time=720")
+	c.Await(0, "topic show orders", "(fileReservedTime)", "message.type=NORMAL,reserve.time=720")
 	c.Await(0, "cluster health", "tieredStoreUrl is not set", "orders")
 	c.OK("topic update orders -q 9")
 	require.EqualValues(t, 720, hours())
@@ -29,6 +29,7 @@ func TestRetentionWithoutATier(t *testing.T) {
 		require.Empty(t, stderr)
 	}
 	require.Nil(t, hours())
+	require.Equal(t, "default", c.Rows("topic show orders")[0]["retention"])
 	for _, value := range []string{"=", "=30", "=0h", "=-1d", "=90m", "=1w", "=99999d", "=1d --attributes -reserve.time"} {
 		require.Equal(t, "usage", c.Failure("topic update orders --retention" + value)["kind"], value)
 	}
@@ -44,13 +45,16 @@ func TestRetentionBelowTheLocalOneWarns(t *testing.T) {
 	url := "file://" + t.TempDir()
 	c := newSession(t, quoratetest.Start(t, quoratetest.With(map[string]string{"tieredStoreUrl": url, "fileReservedTime": "48"})))
 	c.Await(0, "topic create orders --retention 1d", "warning", "2d (fileReservedTime)")
+	require.Contains(t, c.OK("topic show orders"), "2d (fileReservedTime)")
 	code, _, stderr := c.Run("topic update orders --retention 2d")
 	require.Zero(t, code, stderr)
 	require.Empty(t, stderr)
 	c.Await(0, "backup status", " ok ", url)
 
 	c.OK("topic update orders --retention 30d")
+	require.Contains(t, c.OK("topic show orders"), "30d (reserve.time)")
 	c.Await(0, "topic update orders --retention default", "warning", "for 3d instead of 30d")
+	require.Contains(t, c.OK("topic show orders"), "3d (tieredStoreFileReservedTime)")
 }
 
 func TestDifferentTierKeysFailHealthButNotARoll(t *testing.T) {

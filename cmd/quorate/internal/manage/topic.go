@@ -61,8 +61,9 @@ func newTopicShow() *cobra.Command {
 						return err
 					}
 					hours := admin.RetentionHours(c.Attributes)
-					t.Add(cells(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), retentionText(hours))...).
-						With(cli.Fields{"perm_bits": c.Perm, "attribute_map": c.Attributes, "retention_hours": cli.OrNull(hours)})
+					kept := effectiveRetention(ctx, cmd, a, admin.Master(b), hours)
+					t.Add(cells(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), kept)...).
+						With(cli.Fields{"perm_bits": c.Perm, "attribute_map": c.Attributes, "retention": retentionText(hours), "retention_hours": cli.OrNull(hours)})
 				}
 				return t.Print(cmd)
 			})
