@@ -1,16 +1,18 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 )
+
+const columnGap = 2
 
 // Table prints rows under a header. With -o json it prints an array of objects whose keys are the column names in snake_case,
 // so renaming a column breaks scripts.
@@ -28,6 +30,13 @@ type TableRow struct {
 type TimeCell int64
 
 func (c TimeCell) String() string { return Millis(int64(c)) }
+
+// RFC3339Cell is a TimeCell whose only value in JSON is RFC 3339.
+type RFC3339Cell int64
+
+func (c RFC3339Cell) String() string { return Millis(int64(c)) }
+
+func (c RFC3339Cell) MarshalJSON() ([]byte, error) { return json.Marshal(RFC3339(int64(c))) }
 
 func NewTable(header ...string) *Table { return &Table{header: header} }
 
@@ -50,12 +59,9 @@ func (t *Table) Print(cmd *cobra.Command) error {
 	return t.WriteText(cmd.OutOrStdout())
 }
 
-// WriteText writes the table as aligned columns.
+// WriteText writes the table as aligned columns. It does not use text/tabwriter, which gives every character one column.
 func (t *Table) WriteText(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	if _, err := fmt.Fprintln(w, strings.ToUpper(strings.Join(t.header, "\t"))); err != nil {
-		return err
-	}
+	lines := [][]string{strings.Split(strings.ToUpper(strings.Join(t.header, "\t")), "\t")}
 	for _, row := range t.rows {
 		cells := make([]string, len(row.cells))
 		for i, cell := range row.cells {
@@ -64,11 +70,26 @@ func (t *Table) WriteText(out io.Writer) error {
 			}
 			cells[i] = terminal.Line(fmt.Sprint(cell))
 		}
-		if _, err := fmt.Fprintln(w, strings.Join(cells, "\t")); err != nil {
-			return err
+		lines = append(lines, cells)
+	}
+	widths := map[int]int{}
+	for _, cells := range lines {
+		for i, cell := range cells {
+			widths[i] = max(widths[i], terminal.Width(cell))
 		}
 	}
-	return w.Flush()
+	var text strings.Builder
+	for _, cells := range lines {
+		for i, cell := range cells {
+			text.WriteString(cell)
+			if i < len(cells)-1 {
+				text.WriteString(strings.Repeat(" ", widths[i]-terminal.Width(cell)+columnGap))
+			}
+		}
+		text.WriteByte('\n')
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
 }
 
 func (t *Table) objects() []Fields {

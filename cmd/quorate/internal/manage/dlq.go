@@ -124,13 +124,13 @@ func newDLQList() *cobra.Command {
 				if len(args) == 0 {
 					t := cli.NewTable("group", "broker", "queue", "messages", "pending", "last stored")
 					for _, q := range queues {
-						t.Add(q.Group, q.Broker, q.QueueID, q.End-q.Begin, q.Pending(), cli.RFC3339(q.LastStoredMillis))
+						t.Add(q.Group, q.Broker, q.QueueID, q.End-q.Begin, q.Pending(), cli.RFC3339Cell(q.LastStoredMillis))
 					}
 					return t.Print(cmd)
 				}
 				t := cli.NewTable("stored", "broker", "offset", "unique key", "original topic", "reconsume times", "pending", "body preview", "keys")
 				_, err := s.each(ctx, cmd, a, queues, func(d admin.DeadLetter) error {
-					t.Add(cli.RFC3339(d.Stored.UnixMilli()), d.Source.Broker, d.Offset, cli.OrNull(d.UniqueKey), cli.OrNull(d.OriginalTopic()), d.ReconsumeTimes,
+					t.Add(cli.RFC3339Cell(d.Stored.UnixMilli()), d.Source.Broker, d.Offset, cli.OrNull(d.UniqueKey), cli.OrNull(d.OriginalTopic()), d.ReconsumeTimes,
 						d.Pending(), bodyText(d.Body), cli.OrDash(strings.Join(d.Keys, " "))).With(cli.Fields{"offset_id": d.OffsetID, "tag": cli.OrNull(d.Tags), "keys": d.Keys})
 					return nil
 				})
@@ -171,7 +171,7 @@ Stop an ordered consumer group first, or use --to-topic.`,
 	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "skip the confirmation")
 	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "only count the messages")
 	cmd.Flags().BoolVar(&r.again, "again", false, "include messages that were resent before")
-	cmd.Flags().BoolVar(&r.toTopic, "to-topic", false, "send to queue 0 of the original topic, where every subscribed group receives them")
+	cmd.Flags().BoolVar(&r.toTopic, "to-topic", false, "send to the first queue of the original topic, where every subscribed group receives them")
 	return cmd
 }
 

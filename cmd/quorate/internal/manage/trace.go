@@ -61,7 +61,7 @@ func printTrace(cmd *cobra.Command, id, traceTopic string, trace admin.Trace) er
 		if e.Type == admin.TraceSubBefore || e.Type == admin.TraceSubAfter {
 			retries = e.Retries
 		}
-		t.Add(cli.RFC3339(e.Time.UnixMilli()), e.Type, cli.OrNull(e.Group), e.ClientHost, e.Status, cost, retries, e.MessageID).
+		t.Add(cli.RFC3339Cell(e.Time.UnixMilli()), e.Type, cli.OrNull(e.Group), e.ClientHost, e.Status, cost, retries, e.MessageID).
 			With(cli.Fields{"topic": cli.OrNull(e.Topic), "store_host": cli.OrNull(e.StoreHost), "keys": e.Keys})
 	}
 	return t.Print(cmd)

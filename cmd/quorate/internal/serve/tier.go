@@ -136,7 +136,7 @@ func describeBackup(r tiered.Report) []string {
 	if r.BackupTime == 0 {
 		lines = append(lines, "  backup time  none: the backup is off (tieredStoreBackupIntervalMillis=0), so nothing can be restored")
 	} else {
-		lines = append(lines, fmt.Sprint("  backup time  ", cli.RFC3339(r.BackupTime)),
+		lines = append(lines, "  backup time  "+cli.Millis(r.BackupTime),
 			fmt.Sprintf("  CommitLog    offsets %d to %d", r.LogBegin, r.LogEnd)+cli.Only(r.Objects > 0, fmt.Sprintf(", %d records", r.Records)))
 	}
 	return append(lines, fmt.Sprintf("  archive      %d CommitLog files", r.ArchivedFiles),
@@ -198,7 +198,7 @@ func printPoints(cmd *cobra.Command, all []tiered.Listed) (err error) {
 		if damaged = damaged || p.Damage != ""; p.Point {
 			kind = "restore point"
 		}
-		t.Add(cli.RFC3339(p.Time), kind, cli.Size(p.LogEnd-p.LogBegin), p.ArchivedFiles, path.Base(p.Name), cli.OrDash(p.Damage))
+		t.Add(cli.RFC3339Cell(p.Time), kind, cli.Size(p.LogEnd-p.LogBegin), p.ArchivedFiles, path.Base(p.Name), cli.OrDash(p.Damage))
 		rows = append(rows, cli.Fields{
 			"backupTime": p.Time, "restorePoint": p.Point, "manifest": p.Name, "logBegin": p.LogBegin, "logEnd": p.LogEnd,
 			"archivedFiles": p.ArchivedFiles, "damage": p.Damage,
