@@ -107,6 +107,9 @@ func parseDate(text string, now time.Time) (time.Time, bool) {
 			return at, true
 		}
 	}
+	if strings.Count(text, ":") == 1 {
+		text += ":00"
+	}
 	at, err := time.ParseInLocation(time.DateTime, now.Format(time.DateOnly)+" "+text, now.Location())
 	if at.After(now.Add(clockSkew)) {
 		at = at.AddDate(0, 0, -1)
