@@ -10,6 +10,9 @@ import (
 // nounExamplesMax is how many subcommands lend an example to their parent's help.
 const nounExamplesMax = 3
 
+// suggestionsMax keeps the hint for a word such as "ls", which most nouns have, on one line.
+const suggestionsMax = 5
+
 // SetUpRoot gives root and its descendants -o, makes invalid flags usage errors, and leaves the printing of errors to ReportFailure.
 func SetUpRoot(root *cobra.Command) {
 	root.PersistentPreRunE = checkOutput
@@ -51,14 +54,43 @@ func Args(n int, names string) cobra.PositionalArgs {
 	}
 }
 
-// Near names the commands that a mistyped word may have meant.
+// Near names the commands below cmd that a mistyped or misplaced word may have meant, by their paths from cmd.
 func Near(cmd *cobra.Command, word string) string {
-	cmd.SuggestionsMinimumDistance = 2 // as cobra's own message has it
-	names := cmd.SuggestionsFor(word)
-	if len(names) == 0 {
+	deeper := below(cmd, func(parent *cobra.Command) (names []string) {
+		for _, child := range parent.Commands() {
+			if child.IsAvailableCommand() && (strings.EqualFold(child.Name(), word) || child.HasAlias(word)) {
+				names = append(names, child.Name())
+			}
+		}
+		return names
+	})
+	similar := func(parent *cobra.Command, distance int) []string {
+		parent.SuggestionsMinimumDistance = distance
+		return parent.SuggestionsFor(word)
+	}
+	var paths []string
+	if len(deeper) > 0 {
+		paths = append(similar(cmd, 1), deeper...)
+	} else if paths = similar(cmd, 2); len(paths) == 0 { // 2 as in cobra's own message
+		paths = below(cmd, func(parent *cobra.Command) []string { return similar(parent, 1) })
+	}
+	if len(paths) == 0 {
 		return ""
 	}
-	return "; did you mean " + strings.Join(names, " or ") + "?"
+	return "; did you mean " + strings.Join(paths[:min(len(paths), suggestionsMax)], " or ") + "?"
+}
+
+// below calls pick for every visible descendant of cmd, and returns the paths from cmd to the children that it names.
+func below(cmd *cobra.Command, pick func(parent *cobra.Command) []string) (paths []string) {
+	for _, child := range cmd.Commands() {
+		if !child.IsAvailableCommand() {
+			continue
+		}
+		for _, path := range append(pick(child), below(child, pick)...) {
+			paths = append(paths, child.Name()+" "+path)
+		}
+	}
+	return paths
 }
 
 // ExpandOptions replaces options with their long forms.
