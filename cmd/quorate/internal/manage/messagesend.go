@@ -164,10 +164,7 @@ func eachLine(in io.Reader, fn func([]byte) error) error {
 	lines.Buffer(nil, lineBytesMax)
 	number := 1
 	for ; lines.Scan(); number++ {
-		line := lines.Bytes()
-		if number == 1 {
-			line = bytes.TrimPrefix(line, []byte("\xef\xbb\xbf"))
-		}
+		line := bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff")) // each file of a concatenation may begin with a byte order mark
 		if len(line) == 0 {
 			continue
 		}

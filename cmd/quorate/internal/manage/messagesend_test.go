@@ -52,3 +52,9 @@ func FuzzLines(f *testing.F) {
 		}
 	})
 }
+
+func TestEveryLineLosesItsByteOrderMark(t *testing.T) {
+	lines, err := linesOf(strings.NewReader("\ufeffa\n\ufeffb\r\n\ufeff\nc\ufeff"))
+	require.NoError(t, err)
+	require.Equal(t, []string{"a", "b", "c\ufeff"}, lines)
+}
