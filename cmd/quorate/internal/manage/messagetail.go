@@ -52,7 +52,8 @@ func (r *messageReader) addFlags(cmd *cobra.Command) {
 	f.Int32VarP(&r.queue, "queue", "q", 0, "only the queue with this id, on each replica group unless --broker names one")
 	f.StringVarP(&r.broker, "broker", "b", "", "only the queues of this broker name")
 	f.StringVar(&r.lite, "lite", "", "only this lite topic of TOPIC, with its own offsets")
-	f.Int64VarP(&r.count, "count", "c", math.MaxInt64, "stop after this many messages")
+	f.Int64VarP(&r.count, "count", "c", math.MaxInt64, "stop after this many messages (default: no limit)")
+	f.Lookup("count").DefValue = "0" // help omits this default
 	f.BoolVarP(&r.follow, "follow", "f", true, "wait for more (--follow=false stops at the end)")
 }
 
