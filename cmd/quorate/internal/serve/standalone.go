@@ -315,7 +315,7 @@ func (f *standaloneFlags) greet(w io.Writer, n *embed.Node, promise, url string,
 	}
 	line("data", "%s", f.space())
 	if rss := residentBytes(); rss > 0 {
-		line("memory", "%d MiB in use", rss>>20)
+		line("memory", "%d MiB in use, excluding page cache", rss>>20)
 	}
 	line("topics", "%screated on first send", cli.Only(len(f.topics) > 0, strings.Join(f.topics, ", ")+"; others are "))
 	line("durability", "%s", promise)
@@ -379,19 +379,20 @@ func (f *standaloneFlags) space() string {
 	return fmt.Sprintf("%s  %d GiB free, %.0f %% used", f.data, usage.Free>>30, 100*usage.UsedRatio())
 }
 
-// residentBytes is the memory of this process, 0 where the system does not say.
+// residentBytes is the memory of this process, or 0 where the system does not say.
 func residentBytes() int64 {
 	text, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
 		return 0
 	}
-	fields := strings.Fields(string(text))
-	if len(fields) < 2 {
+	return privatePages(string(text)) * int64(os.Getpagesize())
+}
+
+// privatePages reads /proc/PID/statm. It leaves out the resident pages of files, such as the binary's, which the kernel can drop.
+func privatePages(statm string) int64 {
+	var size, resident, shared int64
+	if _, err := fmt.Sscan(statm, &size, &resident, &shared); err != nil {
 		return 0
 	}
-	pages, err := strconv.ParseInt(fields[1], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return pages * int64(os.Getpagesize())
+	return resident - shared
 }
