@@ -95,6 +95,8 @@ func TestParse(t *testing.T) {
 		sample + "  - {name: empty}\n":                       "no NameServer",
 		sample + "    proxies: mq1:8080\n":                   `"proxies: mq1:8080", has the wrong form`,
 		sample + "---\n" + sample:                            "follows",
+		sample + "    nameservers: ['a:1']\n":                `did you mean "nameServers"?`,
+		"context: []\n":                                      `line 1: unknown key "context"; did you mean "contexts"?`,
 		"current: gone\n":                                    "not listed",
 		strings.Repeat("\n", bytesMax+1):                     "larger",
 	} {

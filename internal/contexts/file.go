@@ -8,11 +8,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/sys/filelock"
 	"github.com/quorate/quorate/internal/textfile"
 	"github.com/quorate/quorate/internal/vfs"
@@ -90,11 +94,33 @@ func parse(content []byte) (f File, err error) {
 	return f, f.check()
 }
 
+// unknownField matches the decoder's error for a key that a struct lacks.
+var unknownField = regexp.MustCompile(`^line (\d+): field (.*) not found in type contexts\.(\w+)$`)
+
+// keysOf lists the YAML keys of a struct.
+func keysOf[T any]() (keys []string) {
+	for field := range reflect.TypeFor[T]().Fields() {
+		key, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+		keys = append(keys, key)
+	}
+	return keys
+}
+
 // explainTypes replaces the Go types in the decoder's error with the line at fault and the form of the fields.
 func explainTypes(err error, content []byte) error {
 	var number int
 	mismatch, ok := errors.AsType[*yaml.TypeError](err)
-	if !ok || !strings.Contains(mismatch.Errors[0], "cannot unmarshal") {
+	if !ok {
+		return err
+	}
+	if found := unknownField.FindStringSubmatch(mismatch.Errors[0]); found != nil {
+		keys := keysOf[Context]()
+		if found[3] == "File" {
+			keys = keysOf[File]()
+		}
+		return fmt.Errorf("line %s: %s (the keys here are %s)", found[1], conf.Unknown(found[2], slices.Values(keys)), strings.Join(keys, ", "))
+	}
+	if !strings.Contains(mismatch.Errors[0], "cannot unmarshal") {
 		return err
 	}
 	lines := strings.Split(string(content), "\n")
