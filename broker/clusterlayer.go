@@ -39,6 +39,7 @@ type clusterLayer struct {
 	saved    clustersettings.Saved
 	onDisk   []byte // saved, as it was last read or written
 	rejected map[string]error
+	unused   map[string]string // Deps.Unused
 	// failed are the restart-only values with which this process could not start, and failure is why. It is nil after a normal start.
 	failed  clustersettings.Values
 	failure error
@@ -168,7 +169,7 @@ func (l *clusterLayer) Permit(key string) error {
 	}
 	switch {
 	case !clustersettings.Shared(key):
-		return unknownKeyError{key}
+		return unknownKeyError{key, l.unused[key]}
 	case l.authenticated:
 	case l.own.Auth.Enabled():
 		return fmt.Errorf("the broker has ACL, and "+open, key)
@@ -178,10 +179,16 @@ func (l *clusterLayer) Permit(key string) error {
 	return nil
 }
 
-// unknownKeyError is for a mistyped key, or one of a later release.
-type unknownKeyError struct{ key string }
+// unknownKeyError is for a mistyped key, one of a later release, or one of RocketMQ's that has no effect here.
+type unknownKeyError struct {
+	key    string
+	unused string // why a key of RocketMQ has no effect
+}
 
 func (e unknownKeyError) Error() string {
+	if e.unused != "" {
+		return e.key + " has no effect: " + e.unused
+	}
 	return conf.Unknown(e.key, slices.Values(clustersettings.Keys()))
 }
 

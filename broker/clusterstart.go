@@ -54,7 +54,7 @@ func withClusterSettings[T any](ctx context.Context, own Config, deps Deps, fetc
 	damaged := err != nil && !errors.Is(err, clustersettings.ErrOtherCluster)
 	log, err := logid.ReadID(own.files(), own.Store.RootDir) // opening the store reports a failure
 	l.isNew = damaged || err == nil && log == "" && l.saved.Document.Revision == 0
-	deps.clusterLayer, l.authenticated = l, deps.TLS.Cluster().Required()
+	deps.clusterLayer, l.authenticated, l.unused = l, deps.TLS.Cluster().Required(), deps.Unused
 	l.informed = deps.NameServersStartLater || len(own.Register.NameServers) == 0 && own.Register.Discovery.AddressServer() == ""
 	l.onDisk = l.saved.Encode()
 	if fetch && !l.informed {

@@ -250,7 +250,7 @@ func (s *settings) allowed(values conf.Values, cfg *Config) error {
 	}
 	for _, key := range ignoredKeys(values[clustersettings.IgnoreKey].Text) {
 		if key != "*" && !clustersettings.Shared(key) {
-			return protocol.Errorf(protocol.InvalidParameter, "%s: %v", clustersettings.IgnoreKey, unknownKeyError{key})
+			return protocol.Errorf(protocol.InvalidParameter, "%s: %v", clustersettings.IgnoreKey, unknownKeyError{key, s.b.unused[key]})
 		}
 	}
 	known := keysOf(cfg)

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"encoding"
 	"fmt"
 	"math"
@@ -8,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/internal/conf/keydoc"
 )
 
 // Field is one bound setting.
@@ -120,13 +123,13 @@ func (f Field) Set(text string) error {
 		return nil
 	}
 	if f.value.Type() == durationType {
-		return f.setNumber(text, "a whole number of "+f.unit.name, int64(f.unit.size), refuse)
+		return f.setNumber(text, int64(f.unit.size), refuse)
 	}
 	switch f.value.Kind() {
 	case reflect.String, reflect.Bool:
 		return f.setWord(text, refuse)
 	case reflect.Int, reflect.Int32, reflect.Int64:
-		return f.setNumber(text, "a whole number", 1, refuse)
+		return f.setNumber(text, 1, refuse)
 	case reflect.Float64:
 		x, err := strconv.ParseFloat(text, 64)
 		if err != nil || math.IsNaN(x) {
@@ -175,10 +178,14 @@ func (f Field) setWord(text string, refuse func(string) error) error {
 	return nil
 }
 
-func (f Field) setNumber(text, kind string, size int64, refuse func(string) error) error {
+func (f Field) setNumber(text string, size int64, refuse func(string) error) error {
 	low, high := f.Range()
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
+		kind := "a whole number"
+		if unit := cmp.Or(f.unit.name, keydoc.Find(f.Key).Quantity()); unit != "" {
+			kind += " of " + unit
+		}
 		return refuse(fmt.Sprintf("is not %s between %d and %d", kind, low, high))
 	}
 	if n < low || n > high {

@@ -43,3 +43,22 @@ func All() []Entry {
 	}
 	return all
 }
+
+// Quantity returns what the key's number counts, such as "hours" or "bytes". It is "" if the unit is in a struct tag, or if the
+// number counts nothing, as a port does.
+func (e Entry) Quantity() string {
+	if e.Unit == "port" || e.Unit == "rank" || e.Unit == "bit mask" {
+		return ""
+	}
+	return e.Unit
+}
+
+// Find returns the entry of a key, or the zero value.
+func Find(key string) Entry {
+	for _, e := range All() {
+		if e.Key == key {
+			return e
+		}
+	}
+	return Entry{}
+}
