@@ -210,6 +210,7 @@ func (b Broker) keys() (advice.Keys, bindReport, error) {
 	report.addDiscovery(c.Register.Discovery, c.Register.NameServers, b.Origins)
 	report.Unused = append(report.Unused, b.idleTierKeys(c)...)
 	keys := c.ReplicationKeys()
+	keys.LMQ, keys.MultiDispatch = c.Light.Enabled, c.Light.MultiDispatch
 	keys.HaSlaveFallbehindMax = b.Settings["haSlaveFallbehindMax"]
 	if need, _ := keys.Copies(); need == 1 && !keys.AllAckInSyncStateSet && javakeys.Generated(b.Settings) {
 		keys.SlaveTimeoutMillis = 0 // RocketMQ wrote its default, and no send waits for a replica

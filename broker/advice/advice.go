@@ -61,6 +61,7 @@ type Keys struct {
 	DLedger              bool
 	HaSlaveFallbehindMax string // what the file gives the retired key; "": it does not name it
 	GapSet               bool   // the file names haMaxGapNotInSync
+	LMQ, MultiDispatch   bool   // enableLmq and enableMultiDispatch
 }
 
 // Defaults are RocketMQ's.
@@ -88,6 +89,12 @@ func Lint(k Keys) []Finding {
 	}
 	lintCounts(k, add)
 	lintSwitches(k, add)
+	switch {
+	case k.LMQ && !k.MultiDispatch:
+		add(Warning, "enableLmq", "enableMultiDispatch=true", "messages for LMQs and lite topics are refused without enableMultiDispatch")
+	case k.MultiDispatch && !k.LMQ:
+		add(Warning, "enableMultiDispatch", "enableLmq=true", "LMQs and lite topics stay off without enableLmq")
+	}
 	if k.GapSet && k.MaxGapNotInSync == docGap {
 		add(Note, "haMaxGapNotInSync", "", "262144 is the default in RocketMQ's documentation; its source has 268435456. "+
 			"A replica that lags by 256 KiB counts as out of sync, so load peaks lower the write quorum or make sends fail")
