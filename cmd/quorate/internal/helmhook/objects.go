@@ -91,7 +91,12 @@ type container struct {
 	Env            []struct{ Name, Value string }
 	Name           string
 	Ports          []port
-	ReadinessProbe struct{ HTTPGet struct{ Path string } }
+	ReadinessProbe struct {
+		HTTPGet struct {
+			Path string
+			Port any // a name or a number
+		}
+	}
 }
 
 type condition struct {
@@ -132,6 +137,17 @@ func (c container) port(name string) int {
 		}
 	}
 	return 0
+}
+
+// readyPath returns the path of the readiness probe on a pod's metrics port. A service mesh such as Istio redirects the pod's probe to
+// its own port and path, but leaves the template alone. Otherwise the pod's path counts, since the template may be of another release.
+func (p *pod) readyPath(template podSpec) string {
+	server := p.Spec.server()
+	probe := server.ReadinessProbe.HTTPGet
+	if port := fmt.Sprint(probe.Port); port == "metrics" || port == strconv.Itoa(server.port("metrics")) {
+		return probe.Path
+	}
+	return template.server().ReadinessProbe.HTTPGet.Path
 }
 
 func (p *pod) address(port int) string { return net.JoinHostPort(p.Status.PodIP, strconv.Itoa(port)) }

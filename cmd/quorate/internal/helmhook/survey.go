@@ -37,6 +37,7 @@ func (o objects) members() (all []member, _ error) {
 			m := member{name: s.podName(i), set: s.Metadata.component(), pod: o.pod(s.podName(i)), newPort: s.Spec.Template.Spec.server().port("remoting")}
 			if m.state, m.fault = m.pod.state(); m.pod != nil {
 				m.role, m.since = m.pod.Spec.server().Name, m.pod.condition("Ready").LastTransitionTime
+				m.readyPath = m.pod.readyPath(s.Spec.Template.Spec)
 				m.outdated = m.pod.Metadata.Labels["controller-revision-hash"] != s.Status.UpdateRevision
 			}
 			all = append(all, m)
@@ -77,7 +78,7 @@ func (r release) query(ctx context.Context, m *member, to *report) error {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	addr := m.pod.address(m.pod.Spec.server().port("remoting"))
-	if err := probe(ctx, m.pod); err != nil {
+	if err := probe(ctx, m); err != nil {
 		var status protocol.ScalingStatus
 		to.retired = m.role == "broker" && r.cluster.Call(ctx, addr, &protocol.GetScalingRequest{}, nil, &status) == nil && status.State.Mode == protocol.ScalingRetired
 		return err
@@ -105,9 +106,8 @@ func (r release) queryAt(ctx context.Context, addr string, m *member, to *report
 }
 
 // probe repeats a pod's readiness probe.
-func probe(ctx context.Context, p *pod) error {
-	server := p.Spec.server()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.address(server.port("metrics"))+server.ReadinessProbe.HTTPGet.Path, nil)
+func probe(ctx context.Context, m *member) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.pod.address(m.pod.Spec.server().port("metrics"))+m.readyPath, nil)
 	if err != nil {
 		return err
 	}

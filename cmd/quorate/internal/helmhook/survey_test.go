@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -139,4 +142,25 @@ func TestOnlyARetiredGroupMayBeRemoved(t *testing.T) {
 	require.ErrorContains(t, checkRetired(removed, inventory.Groups{"a": {}}, nil), "unknown")
 	unreachable := errors.New("no NameServer responds")
 	require.ErrorIs(t, checkRetired(removed, inventory.Groups{"a": up}, unreachable), unreachable)
+}
+
+func TestProbeIgnoresTheRewriteOfAServiceMesh(t *testing.T) {
+	for podProbe, path := range map[string]string{
+		`{"path": "/app-health/namesrv/readyz", "port": 15020}`: "/ready",
+		`{"path": "/former", "port": "metrics"}`:                "/former",
+	} {
+		mux := http.NewServeMux()
+		mux.HandleFunc(path, func(http.ResponseWriter, *http.Request) {})
+		server := httptest.NewServer(mux)
+		t.Cleanup(server.Close)
+		const spec = `"spec": {"containers": [{"name": "namesrv", "ports": [{"name": "metrics", "containerPort": %d}], "readinessProbe": {"httpGet": %s}}]}`
+		port := server.Listener.Addr().(*net.TCPAddr).Port
+		var o objects
+		require.NoError(t, json.Unmarshal(fmt.Appendf(nil, `[{"metadata": {"name": "mq"}, "spec": {"replicas": 1, "template": {`+spec+`}}}]`,
+			port, `{"path": "/ready", "port": "metrics"}`), &o.sets))
+		require.NoError(t, json.Unmarshal(fmt.Appendf(nil, `[{"metadata": {"name": "mq-0"}, "status": {"podIP": "127.0.0.1"}, `+spec+`}]`, port, podProbe), &o.pods))
+		all, err := o.members()
+		require.NoError(t, err)
+		require.NoError(t, probe(t.Context(), &all[0]), podProbe)
+	}
 }
