@@ -19,6 +19,8 @@ func TestCommandsPrintJSON(t *testing.T) {
 	n := quoratetest.Start(t)
 	c := newSession(t, n)
 	c.OK("topic create orders -q 1")
+	c.OK("topic create quorate-try") // try keeps what exists
+	c.OK("group create quorate-try")
 	id := fmt.Sprint(c.Object("msg send orders hello -k k1")["offset_id"])
 	c.Await(cli.ExitOK, "msg query orders -k k1", id)
 	for _, words := range []string{

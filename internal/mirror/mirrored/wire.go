@@ -26,7 +26,7 @@ func NamesFit(list []string) bool { return len(strings.Join(list, `","`)) <= Nam
 // RoundAgeMax is the age of a mirror's last round from which it is reported, as by the alert QuorateMirrorBehind.
 const RoundAgeMax = time.Minute
 
-// TryLiteTopic is left behind by quorate try. It holds only test messages, so a mirror ignores it.
+// TryLiteTopic belongs to quorate try, which may leave it behind. It holds only test messages, so a mirror ignores it.
 const TryLiteTopic = "quorate-try-lite"
 
 // Closing is a source's own record of a cut-over, by which it can be restored without the target.

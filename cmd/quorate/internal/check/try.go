@@ -36,6 +36,9 @@ const (
 func NewTryCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "try", Short: "Run a smoke test of ordering, delays, transactions, timers, SQL92, POP, priorities, lite topics and gRPC", Args: cli.Args(0, ""),
+		Long: "Run a smoke test of ordering, delays, transactions, timers, SQL92, POP, priorities, lite topics and gRPC.\n\n" +
+			"It uses topics and consumer groups whose names begin with quorate-try, so run one at a time. It deletes those that it has\n" +
+			"created, also after a failure or Ctrl-C, and keeps those that existed before.",
 		Example: "  quorate try -n 127.0.0.1:9876",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			t, err := cli.TargetOf(cmd)
@@ -46,14 +49,11 @@ func NewTryCommand() *cobra.Command {
 			if err := run.report(cli.Fields{"namesrv": t.Addrs}, "using %s\n", t); err != nil {
 				return err
 			}
+			defer cli.Interruptible(cmd)()
 			ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Minute)
 			defer cancel()
 			cmd.SetContext(ctx)
-			// Moving queues between members is not what is tried here: the first share is taken at once.
-			return cli.WithClient(cmd, client.Config{RebalanceInterval: time.Second}, func(ctx context.Context, c *client.Client) error {
-				run.client = c
-				return run.all(ctx, t)
-			})
+			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error { return run.perform(ctx, a, t) })
 		},
 	}
 	cli.AddTargetFlag(cmd)
@@ -85,7 +85,34 @@ func (t *trial) report(outcome cli.Fields, format string, args ...any) error {
 	return cli.Say(t.cmd, format, args...)
 }
 
-func (t *trial) all(ctx context.Context, to cli.Target) error {
+// perform runs the steps, deletes what they created and prints the result.
+func (t *trial) perform(ctx context.Context, a *admin.Client, to cli.Target) error {
+	masters, err := a.Masters(ctx, "")
+	if err != nil {
+		return err
+	}
+	absent := absentResources(ctx, t.cmd, a, masters)
+	var endpoint string
+	// Moving queues between members is not what is tried here: the first share is taken at once.
+	err = cli.WithClient(t.cmd, client.Config{RebalanceInterval: time.Second}, func(ctx context.Context, c *client.Client) (err error) {
+		t.client = c
+		if err = t.all(ctx); err == nil {
+			endpoint, err = t.grpc(ctx)
+		}
+		return err
+	})
+	// The client is closed by now, or its heartbeats would create the consumer groups again.
+	if removeResources(ctx, t.cmd, a, absent); err != nil {
+		return err
+	}
+	security, err := t.securityHints(ctx, a, masters)
+	if err != nil {
+		return err
+	}
+	return t.conclude(to, endpoint, security)
+}
+
+func (t *trial) all(ctx context.Context) error {
 	t.received, t.arrived, t.news = map[string][]*client.Received{}, map[string]time.Time{}, make(chan struct{}, 1)
 	queues, err := t.prepare(ctx)
 	if err != nil {
@@ -104,13 +131,29 @@ func (t *trial) all(ctx context.Context, to cli.Target) error {
 		}
 	}
 	stop()
-	if err := errors.Join(err, <-done); err != nil {
-		return err
-	}
-	endpoint, err := t.grpc(ctx)
+	return errors.Join(err, <-done)
+}
+
+// securityHints has a line for TLS if this command uses it, and one for the user if a broker checks credentials.
+func (t *trial) securityHints(ctx context.Context, a *admin.Client, masters []string) (lines string, _ error) {
+	connection, err := cli.ConnectionOf(t.cmd)
 	if err != nil {
-		return err
+		return "", err
 	}
+	if connection.TLS != nil {
+		lines += "\n  TLS                               -Dtls.enable=true in Java; enable it in gRPC clients"
+	}
+	needsUser := slices.ContainsFunc(masters, func(addr string) bool {
+		who, err := a.WhoAmI(ctx, addr)
+		return who.Authentication || err != nil && connection.Credentials != nil // RocketMQ does not know the request
+	})
+	if needsUser {
+		lines += "\n  User (quorate acl user create)    new AclClientRPCHook(new SessionCredentials(USER, PASSWORD))"
+	}
+	return lines, nil
+}
+
+func (t *trial) conclude(to cli.Target, endpoint, security string) error {
 	t.result["ok"], t.result["skipped"] = true, t.skipped
 	verdict := "Everything works"
 	if len(t.skipped) > 0 {
@@ -123,8 +166,8 @@ func (t *trial) all(ctx context.Context, to cli.Target) error {
   quorate msg tail hello --from start
 Connect a program:
   Java, Go                          setNamesrvAddr("%[1]s")
-  Spring                            rocketmq.name-server=%[1]s%[3]s`, addr, verdict,
-		cli.Only(endpoint != "", fmt.Sprintf("\n  gRPC (Java, Go, Node.js, Python)  setEndpoints(%q)", endpoint)))
+  Spring                            rocketmq.name-server=%[1]s%[3]s%[4]s`, addr, verdict,
+		cli.Only(endpoint != "", fmt.Sprintf("\n  gRPC (Java, Go, Node.js, Python)  setEndpoints(%q)", endpoint)), security)
 }
 
 // createTopic creates a topic on every master and waits for its route.
