@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )
@@ -38,7 +41,7 @@ func (c *Client) ResendToGroup(ctx context.Context, d DeadLetter) error {
 	if retry != RetryPrefix+d.Source.Group {
 		properties[originGroup] = d.Source.Group
 	}
-	offsetID, err := c.resend(ctx, d, retry, properties)
+	offsetID, err := c.resend(ctx, d.Source.Addr, protocol.MessageQueue{Topic: retry}, d, properties)
 	if err != nil {
 		return err
 	}
@@ -53,15 +56,48 @@ func (c *Client) ResendToGroup(ctx context.Context, d DeadLetter) error {
 	return nil
 }
 
-// ResendToTopic sends a dead letter to queue 0 of its original topic on the same broker. Every subscribed group receives it.
+// ResendToTopic sends a dead letter to its original topic, where every subscribed group receives it. It uses queue 0 on the dead
+// letter's broker, or another broker if that one lacks the topic. For a static topic it uses the first logical queue that is served.
 func (c *Client) ResendToTopic(ctx context.Context, d DeadLetter) error {
 	if d.OriginalTopic() == "" {
 		return ErrNoOriginalTopic
 	}
+	addr, queueID, err := c.resendTarget(ctx, d)
+	if err != nil {
+		return err
+	}
 	properties := resendProperties(d)
 	delete(properties, message.RetryTopic)
-	_, err := c.resend(ctx, d, d.OriginalTopic(), properties)
+	_, err = c.resend(ctx, addr, protocol.MessageQueue{Topic: d.OriginalTopic(), QueueID: queueID}, d, properties)
 	return err
+}
+
+// resendTarget falls back to the dead letter's broker, which then creates the topic or says why it refuses the message.
+func (c *Client) resendTarget(ctx context.Context, d DeadLetter) (addr string, queueID int32, _ error) {
+	route, err := c.Route(ctx, d.OriginalTopic())
+	if err != nil && !Is(err, protocol.TopicNotExist, protocol.NoPermission) {
+		return "", 0, err
+	}
+	logical, err := static.ParseRoute(route.TopicQueueMappingByBroker)
+	if err != nil {
+		return "", 0, err
+	}
+	masters := map[string]string{}
+	for _, b := range route.BrokerDatas {
+		masters[b.BrokerName] = Master(b)
+	}
+	if logical != nil {
+		if id := slices.IndexFunc(logical.Owners, func(owner string) bool { return masters[owner] != "" }); id >= 0 {
+			return masters[logical.Owners[id]], int32(id), nil
+		}
+	} else if _, holds := masters[d.Source.Broker]; !holds {
+		for _, name := range slices.Sorted(maps.Keys(masters)) {
+			if masters[name] != "" {
+				return masters[name], 0, nil
+			}
+		}
+	}
+	return d.Source.Addr, 0, nil
 }
 
 // MarkResent records on the broker that d and all earlier messages of its queue have been resent.
@@ -71,10 +107,10 @@ func (c *Client) MarkResent(ctx context.Context, d DeadLetter) error {
 	}, nil, nil, nil)
 }
 
-func (c *Client) resend(ctx context.Context, d DeadLetter, topic string, properties map[string]string) (offsetID string, err error) {
+func (c *Client) resend(ctx context.Context, addr string, q protocol.MessageQueue, d DeadLetter, properties map[string]string) (offsetID string, err error) {
 	var response protocol.SendMessageResponse
-	err = c.call(ctx, d.Source.Addr, &protocol.SendMessageRequest{
-		ProducerGroup: "CLIENT_INNER_PRODUCER", Topic: topic, DefaultTopic: names.Template, DefaultTopicQueueNums: 1,
+	err = c.call(ctx, addr, &protocol.SendMessageRequest{
+		ProducerGroup: "CLIENT_INNER_PRODUCER", Topic: q.Topic, QueueID: q.QueueID, DefaultTopic: names.Template, DefaultTopicQueueNums: 1,
 		SysFlag: int32(d.SysFlag & bodyFlags), BornTimestamp: d.Born.UnixMilli(), Flag: d.Flag,
 		Properties: string(message.MakeProperties(properties)), ReconsumeTimes: new(int32(0)),
 	}, d.storedBody, &response, nil)
