@@ -109,7 +109,7 @@ func (c *Client) PreviewReset(ctx context.Context, r Reset) (ResetPreview, error
 	if absent > 0 && absent == len(groups) {
 		return p, UnknownGroup(r.Group)
 	}
-	return p, nil
+	return p, c.checkPhysical(ctx, r, route, p)
 }
 
 // queues returns the readable queues that a reset selects, by broker name.

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/internal/static"
@@ -26,6 +27,28 @@ func (r Reset) warnIfPhysical(ctx context.Context, route protocol.TopicRouteData
 	if len(route.TopicQueueMappingByBroker) > 0 && r.Queue != nil {
 		operation.Warnf(ctx, "with --broker, --queue is a physical queue of static topic %s; omit --broker to name a logical one", r.Topic)
 	}
+}
+
+// checkPhysical refuses to move a consumer group back in a physical queue whose logical queue has moved on. The offset in the later
+// part would outrank it, so nothing would be repeated.
+func (c *Client) checkPhysical(ctx context.Context, r Reset, route protocol.TopicRouteData, p ResetPreview) error {
+	if len(route.TopicQueueMappingByBroker) == 0 || r.Broker == "" || p.Repeated == 0 {
+		return nil
+	}
+	t, err := c.readStatic(ctx, r.Topic, true)
+	if err != nil {
+		return err
+	}
+	for id, q := range t.Queues {
+		readable := q.Readable()
+		for _, it := range readable[:len(readable)-1] {
+			if slices.ContainsFunc(p.Moves, func(m OffsetMove) bool { return m.To < m.From && m.Queue == t.physical(it) }) {
+				return invalidReset("logical queue %d of static topic %s has moved on from %s, so a reset there alone would repeat nothing; "+
+					"omit --broker, and use --queue %[1]d", id, r.Topic, r.Broker)
+			}
+		}
+	}
+	return nil
 }
 
 // previewLogical has a move for each item of one logical queue.

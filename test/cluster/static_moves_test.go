@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/internal/static"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/cluster"
@@ -334,6 +335,17 @@ func TestResetOfStaticTopicNamesLogicalQueues(t *testing.T) {
 		_, err := r.reset(admin.Reset{Queue: new(int32(0)), Offset: new(int64(500))})
 		require.ErrorIs(t, err, admin.ErrInvalidReset)
 
+		for _, broker := range []string{"a", "b"} {
+			_, err = r.reset(admin.Reset{Broker: broker, Time: admin.End})
+			require.NoError(t, err)
+		}
+		for _, formerOwner := range []admin.Reset{{Broker: "a", Queue: new(int32(0)), Offset: new(int64(1))}, {Broker: "a", Time: admin.Start}} {
+			_, err = r.reset(formerOwner)
+			require.ErrorIs(t, err, admin.ErrInvalidReset)
+		}
+		_, err = r.reset(admin.Reset{Broker: "b", Time: admin.Start})
+		require.NoError(t, err)
+
 		var browsed []string
 		closed := admin.QueueRange{Addr: r.a.Addr(0), Queue: protocol.MessageQueue{Topic: "S", BrokerName: "a"}, End: 3}
 		require.NoError(t, r.Admin().ReadRange(t.Context(), closed, func(m *client.Received) { browsed = append(browsed, string(m.Body)) }))
@@ -358,5 +370,30 @@ func TestOffsetChangesNameAStoppedStaticGroup(t *testing.T) {
 		require.NoError(t, err)
 		_, err = r.Admin().OnlyGivenNameServers().ResetOffsets(t.Context(), "g", "S", admin.End, true)
 		require.NoError(t, err, "mqadmin only warns")
+	})
+}
+
+func TestDeadLetterIsResentToTheBrokerThatServesItsTopic(t *testing.T) {
+	onStaticTopic(t, 1, func(t *testing.T, r *staticRig) {
+		r.move("b")
+		a, dead := r.Admin(), admin.DeadLetterPrefix+"g"
+		require.NoError(t, a.PutTopic(t.Context(), r.a.Addr(0), admin.NewTopic(dead), ""))
+		require.NoError(t, a.PutTopic(t.Context(), r.b.Addr(0), admin.NewTopic("OnlyB"), ""))
+		for _, topic := range []string{"S", "OnlyB"} {
+			r.OK(r.Send(r.a.Addr(0), dead, "dead", string(message.MakeProperties(map[string]string{message.RetryTopic: topic}))))
+		}
+		var queues []admin.DeadLetterQueue
+		cluster.Wait(t, func() bool {
+			queues, _ = a.DeadLetterQueues(t.Context(), "g")
+			_, err := a.Route(t.Context(), "OnlyB")
+			return err == nil && len(queues) > 0 && queues[0].End == 2
+		})
+		require.NoError(t, a.ReadDeadLetters(t.Context(), queues[0], func(d admin.DeadLetter) error { return a.ResendToTopic(t.Context(), d) }))
+		bodies, _ := r.read(1, "")
+		require.Equal(t, []string{"dead"}, bodies)
+		cluster.Wait(t, func() bool {
+			stats, err := a.BrokerTopicStats(t.Context(), r.b.Addr(0), "OnlyB")
+			return err == nil && stats.OffsetTable[admin.SortedQueues(stats.OffsetTable)[0]].MaxOffset == 1
+		})
 	})
 }
