@@ -444,7 +444,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	b.transactions = transaction.New(b.cfg.transactions(), transaction.Deps{
 		Log: archive.Local(b.store), Durability: b.store, Files: b.store, Writer: b.pipeline, Progress: b.offsets, Producers: b.clients, Topics: b.topics, Meter: b.meter,
 		Levels: b.delays.Levels(), Host: host, Replica: b.role.Replica, Parked: b.parked, Confirmed: b.confirmed(), Logger: b.component("transaction"),
-		CommitGuard: b.commitGuard, Timers: b.timers, Prove: b.pipeline.Prove, Clock: b.clock,
+		CommitGuard: b.commitGuard, Timers: b.timers, Prove: b.pipeline.Prove, Clock: b.clock, Tombstones: b.topics.Tombstones(),
 	})
 	if b.authority != nil && b.cfg.Client.ReplicateLocks {
 		b.locks = &client.LockLog{Registry: b.clients, Store: b.store, Writer: b.pipeline, Role: b.role, Host: host}

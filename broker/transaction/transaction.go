@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/timer"
+	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
@@ -137,6 +138,8 @@ type Deps struct {
 
 	Timers *timer.Timers    // optional
 	Clock  *wallclock.Clock // suspends checks while the wall clock is in doubt; optional
+
+	Tombstones *tombstone.Set // the deleted topics; optional
 }
 
 // decision about a half message.
