@@ -269,7 +269,11 @@ func (c *Client) leftBehind(ctx context.Context, g *scaleGroup) ([]protocol.Scal
 	if err != nil {
 		return nil, err
 	}
-	left := slices.Concat(status.LeftBehind, retained)
+	abandoned, err := c.abandoned(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	left := slices.Concat(status.LeftBehind, retained, abandoned)
 	parked, err := c.ParkedMessages(ctx, g.addr)
 	if len(parked) > 0 {
 		left = append(left, protocol.ScalingWait{
@@ -312,6 +316,7 @@ func (c *Client) planUnretire(ctx context.Context, name string, o ScaleOptions) 
 		}
 		s.revive = name
 		s.warnOfMissedChanges(g)
+		c.warnOfRecreatedTopics(ctx, s, g)
 	}
 	if others := s.view.where(func(other *scaleGroup) bool { return other != g && other.cluster == g.cluster }); len(others) > 0 {
 		s.syncs[name] = others.names()
@@ -333,6 +338,46 @@ func (s *planner) warnOfMissedChanges(g *scaleGroup) {
 	if len(deleted) > 0 {
 		s.warn("only %s has these topics, which return with it: %s; if you have deleted them since, delete them again", g.name, someNames(deleted))
 	}
+}
+
+// warnOfRecreatedTopics names the topics of g that were deleted and created again since it retired. The NameServers remember the
+// time of each deletion.
+func (c *Client) warnOfRecreatedTopics(ctx context.Context, s *planner, g *scaleGroup) {
+	const remedy = "to skip them, run quorate group reset GROUP --topic TOPIC --broker %[1]s --to end before its consumers run"
+	deletedAt, err := c.topicDeletions(ctx)
+	if err != nil {
+		s.warn("if a topic was deleted and created again since %s retired, its old messages return; "+remedy+" (cannot list the deletions: %[2]v)", g.name, err)
+		return
+	}
+	recreated := slices.DeleteFunc(slices.Collect(maps.Keys(g.topics)), func(topic string) bool {
+		at, deleted := deletedAt[topic]
+		return !deleted || at < g.state.Since-deletionSkew.Milliseconds() || len(s.view.holders(topic)) <= 1
+	})
+	if len(recreated) > 0 {
+		s.warn("these topics were deleted and created again, and their old messages on %s return with it: %s; "+remedy, g.name, someNames(recreated))
+	}
+}
+
+// topicDeletions returns when each topic was last deleted, in Unix milliseconds, from the first NameServer that can list that.
+func (c *Client) topicDeletions(ctx context.Context) (deletedAt map[string]int64, err error) {
+	for _, addr := range c.nameServers {
+		deletedAt = map[string]int64{}
+		for request := (protocol.ListKVEntriesRequest{}); ; {
+			var page protocol.KVEntries
+			if err = c.call(ctx, addr, &request, nil, nil, &page); err != nil {
+				break
+			}
+			for _, e := range page.Entries {
+				if e.Namespace == "" {
+					deletedAt[e.Key] = e.Version
+				}
+			}
+			if request.After = page.Next; page.Next == "" {
+				return deletedAt, nil
+			}
+		}
+	}
+	return nil, err
 }
 
 // findRetired finds the master of a replica group that does not register. moved replaces its recorded addresses, unless it is "".

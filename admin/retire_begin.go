@@ -17,6 +17,10 @@ import (
 const (
 	// leftRetained is the kind of the messages that a topic's retention would keep readable.
 	leftRetained = "retained"
+	// leftAbandoned is the kind of the half messages that no producer decided.
+	leftAbandoned = "abandoned-transactions"
+	// deletionSkew is how far a NameServer's clock, which dates a deletion, may lag behind the broker's, which dates a retirement.
+	deletionSkew = 10 * time.Second
 	// registrationTime is how long a route may lag behind a replica group's mode.
 	registrationTime = 10 * time.Second
 )
@@ -128,4 +132,21 @@ func (c *Client) retained(ctx context.Context, g *scaleGroup) (all []protocol.Sc
 		}
 	}
 	return all, nil
+}
+
+// abandoned counts a replica group's abandoned transactions.
+func (c *Client) abandoned(ctx context.Context, g *scaleGroup) ([]protocol.ScalingWait, error) {
+	stats, err := c.BrokerTopicStats(ctx, g.addr, names.CheckMaxTime)
+	if err != nil && !Is(err, protocol.TopicNotExist) {
+		return nil, err
+	}
+	var count int64
+	for _, q := range stats.OffsetTable {
+		count += max(q.MaxOffset-q.MinOffset, 0)
+	}
+	if count == 0 {
+		return nil, nil
+	}
+	text := fmt.Sprintf("%d abandoned transactions (quorate msg tail %s --from start)", count, names.CheckMaxTime)
+	return []protocol.ScalingWait{{Kind: leftAbandoned, Broker: g.name, Count: count, Text: text}}, nil
 }

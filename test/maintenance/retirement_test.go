@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -32,6 +33,7 @@ func TestRetirementLeavesTheRestOfAResentDeadLetterQueue(t *testing.T) {
 func TestUndoOfARetirementBringsTheGroupUpToDate(t *testing.T) {
 	scaleTest(t, true, func(r *scaleRig) {
 		r.put("g", "Deleted", false)
+		r.put("g", "Recreated", false)
 		changed := admin.NewGroup("changed")
 		changed.RetryMaxTimes = 5
 		require.NoError(r, r.admin.PutGroup(r.Context(), r.master("g"), changed))
@@ -45,6 +47,8 @@ func TestUndoOfARetirementBringsTheGroupUpToDate(t *testing.T) {
 		config.RetryMaxTimes = 3
 		require.NoError(r, r.admin.PutGroup(r.Context(), r.master("h"), config))
 		require.NoError(r, r.admin.DeleteTopic(r.Context(), "DefaultCluster", "Deleted"))
+		require.NoError(r, r.admin.DeleteTopic(r.Context(), "DefaultCluster", "Recreated"))
+		r.put("h", "Recreated", false)
 
 		plan := r.apply(r.admin.PlanUnretire(r.Context(), "g", admin.ScaleOptions{}))
 		r.failOver()
@@ -57,6 +61,7 @@ func TestUndoOfARetirementBringsTheGroupUpToDate(t *testing.T) {
 		require.NoError(r, err)
 		require.False(r, config.ConsumeEnable, "a revocation from the time of the retirement")
 		require.Contains(r, fmt.Sprint(plan.Warnings), "has these topics, which return with it: Deleted")
+		require.Contains(r, fmt.Sprint(plan.Warnings), "old messages on g return with it: Recreated; ")
 	})
 }
 
@@ -174,5 +179,36 @@ func TestARetiredGroupReturnsAtAnotherAddress(t *testing.T) {
 		require.ErrorContains(r, err, "--address")
 		r.apply(r.admin.PlanUnretire(r.Context(), "g", admin.ScaleOptions{Addr: moved.Addr()}))
 		r.awaitWritable("T", "g", "h")
+	})
+}
+
+func (r *scaleRig) sendHalf(topic string) {
+	r.OK(r.Invoke(r.master("g"), &protocol.SendMessageRequest{
+		ProducerGroup: "pg", Topic: topic, DefaultTopic: "TBW102", SysFlag: int32(message.TransactionPreparedFlag), BornTimestamp: time.Now().UnixMilli(),
+		Properties: proofProperties(message.TransactionPrepared, "true", message.ProducerGroup, "pg", message.UniqueKey, "half-"+topic),
+	}, []byte("half")))
+}
+
+func TestRetirementDoesNotWaitForTheTransactionsOfADeletedTopic(t *testing.T) {
+	scaleTest(t, false, func(r *scaleRig) {
+		r.put("g", "Gone", false)
+		r.sendHalf("Gone")
+		r.retire()
+		r.awaitWaits(protocol.WaitTransactions)
+		require.NoError(r, r.admin.DeleteTopic(r.Context(), "DefaultCluster", "Gone"))
+		r.awaitWaits()
+	})
+}
+
+func TestRetirementNamesAbandonedTransactions(t *testing.T) {
+	scaleTest(t, false, func(r *scaleRig) {
+		r.sendHalf("T")
+		r.OK(r.Invoke(r.master("g"), &protocol.UpdateBrokerConfigRequest{}, []byte("transactionCheckMax=1\ntransactionCheckInterval=1000")))
+		r.OK(r.Invoke(r.master("g"), &protocol.HeartbeatRequest{}, []byte(`{"clientID":"p","producerDataSet":[{"groupName":"pg"}]}`)))
+		cluster.Wait(r, func() bool {
+			time.Sleep(5 * time.Second)
+			plan, err := r.admin.PlanRetire(r.Context(), "g", admin.ScaleOptions{})
+			return err == nil && strings.Contains(fmt.Sprint(plan.Warnings), "1 abandoned transactions")
+		})
 	})
 }
