@@ -48,6 +48,11 @@ type load struct {
 	inputs         Staleness // of the results that the load used
 }
 
+type patientKey struct{}
+
+// Patient returns a context in which Get waits for a slow refresh instead of returning the previous result.
+func Patient(ctx context.Context) context.Context { return context.WithValue(ctx, patientKey{}, true) }
+
 // Get returns the result for key, and calls fn if it has expired. fn outlives a caller that gives up, because others may be waiting.
 func Get[V any](ctx context.Context, c *Cache, key string, life Lifetime, fn func(context.Context) (V, error)) (V, error) {
 	return Update(ctx, c, key, life, func(ctx context.Context, _ V) (V, error) { return fn(ctx) })
@@ -64,7 +69,7 @@ func Update[V any](ctx context.Context, c *Cache, key string, life Lifetime, fn 
 	}
 	if e.next != nil {
 		var impatient <-chan time.Time
-		if e.last != nil {
+		if e.last != nil && ctx.Value(patientKey{}) == nil {
 			impatient = time.After(staleWait)
 		}
 		select {

@@ -66,11 +66,12 @@ func NewView(rpc *remoting.Client, nameServers []string, memory *Memory, options
 	return &View{admin: admin.New(rpc, nameServers), rpc: rpc, memory: memory, options: options}
 }
 
-// Sample adds a point to the charts.
+// Sample adds a point to the charts. It waits for its requests, so that its duration is its cost. It also fails if a broker did.
 func (v *View) Sample(ctx context.Context) error {
+	ctx = cache.Patient(ctx)
 	_, topologyErr := v.topology(ctx)
-	_, progressErr := v.progress(ctx)
-	return errors.Join(topologyErr, progressErr)
+	p, progressErr := v.progress(ctx)
+	return errors.Join(p.first, topologyErr, progressErr)
 }
 
 func cached[V any](ctx context.Context, v *View, life cache.Lifetime, key string, fn func(context.Context) (V, error)) (V, error) {

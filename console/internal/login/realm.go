@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/console/internal/cluster"
 	"github.com/quorate/quorate/console/internal/liveness"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -32,6 +33,10 @@ const (
 const (
 	// sampleInterval is the resolution of charts while no page is open.
 	sampleInterval = 15 * time.Second
+	// sampleRestFactor keeps sampling from running more than a twentieth of the time, however many topics and groups there are.
+	sampleRestFactor = 20
+	// samplePauseMax leaves three points on a chart. It also follows a denial, which brokers record in their audit logs.
+	samplePauseMax = 5 * time.Minute
 	// recheckInterval bounds how long a change of the cluster's ACL, a user or the password file goes unnoticed.
 	recheckInterval = 5 * time.Second
 )
@@ -58,6 +63,7 @@ type Realm struct {
 	anonymous *remoting.Client
 	probes    cache.Cache
 	guest     *Session // serves everyone in Open mode
+	member    *Session // samples for superusers, and serves no visitor; nil unless the console has only the cluster key
 
 	mu             sync.Mutex
 	authenticators []string                   // as last known
@@ -74,6 +80,10 @@ func NewRealm(cfg Config, logger *slog.Logger) *Realm {
 	r.anonymous = r.connect(nil)
 	r.guest = &Session{Token: rand.Text(), Privileged: true, mode: Open, client: remoting.NewClient(cfg.Connection, logger)}
 	r.attach(r.guest)
+	if cfg.Connection.TLS.Member() && cfg.Connection.Credentials == nil {
+		r.member = &Session{Privileged: true, mode: ClusterUsers, client: r.guest.client}
+		r.attach(r.member)
+	}
 	return r
 }
 
@@ -150,36 +160,70 @@ func (r *Realm) Changed() {
 	}
 }
 
-// Run samples the charts and expires sessions until ctx ends. It sends no request before the first visit.
+// Run samples the charts and expires sessions until ctx ends.
 func (r *Realm) Run(ctx context.Context) {
+	var due time.Time
 	for ticks := time.Tick(sampleInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticks:
 		}
-		for _, s := range r.sweep() {
-			if err := s.View.Sample(ctx); err != nil {
+		views, began := r.sweep(), time.Now()
+		if began.Before(due) {
+			continue
+		}
+		if rights, view := r.ownView(ctx); view != nil {
+			views[rights] = view
+		}
+		denied := false
+		for _, view := range views {
+			if err := view.Sample(ctx); err != nil {
+				denied = denied || admin.Is(err, protocol.NoPermission)
 				r.logger.Debug("cannot sample the cluster", "error", err)
 			}
 		}
+		due = began.Add(samplePause(time.Since(began), denied))
 	}
 }
 
-// sweep ends expired sessions and frees what they used. It returns the sessions whose charts are kept up to date between visits:
-// other users might be denied, which would fill the brokers' audit logs.
-func (r *Realm) sweep() (sampled []*Session) {
+// samplePause is the least time from the start of one sample to that of the next.
+func samplePause(took time.Duration, denied bool) time.Duration {
+	if denied {
+		return samplePauseMax
+	}
+	return min(sampleRestFactor*took, samplePauseMax)
+}
+
+// ownView returns the view with which the console samples while nobody is logged in, and the rights of the visitors who see those
+// charts. It is nil unless the console's own identity has exactly these rights, because the view also fills their cache.
+func (r *Realm) ownView(ctx context.Context) (rights string, _ *cluster.View) {
+	if mode, _ := r.Mode(ctx); mode != ClusterUsers {
+		return r.guest.rights(), r.guest.View
+	}
+	if r.member == nil {
+		return "", nil
+	}
+	return r.member.rights(), r.member.View
+}
+
+// sweep ends expired sessions and frees what they used. It returns a view for each of the rights whose charts are kept up to date
+// between visits: other users might be denied, which would fill the brokers' audit logs.
+func (r *Realm) sweep() map[string]*cluster.View {
 	var expired []*Session
 	var unused []*cluster.Memory
-	used := map[string]bool{r.guest.rights(): true}
+	sampled, used := map[string]*cluster.View{}, map[string]bool{r.guest.rights(): true}
+	if r.member != nil {
+		used[r.member.rights()] = true
+	}
 	r.mu.Lock()
-	for _, s := range append(slices.Collect(maps.Values(r.sessions)), r.guest) {
+	for _, s := range r.sessions {
 		if s.expired() {
 			expired = append(expired, s)
 			continue
 		}
 		if used[s.rights()] = true; s.Privileged || s.mode == FileUsers {
-			sampled = append(sampled, s)
+			sampled[s.rights()] = s.View
 		}
 	}
 	for rights, m := range r.memories {
