@@ -96,6 +96,11 @@ func (v *View) Group(ctx context.Context, in *GroupRef) (GroupDetail, error) {
 		}
 		d.addSubscriptions(online)
 		v.addUnreadQueues(ctx, &d, reachable)
+		if online.first == nil && len(online.ConnectionSet) == 0 { // a broker remembers the last pull of a client that has gone
+			for i := range d.Queues {
+				d.Queues[i].InFlight = 0
+			}
+		}
 		all, err := v.progress(ctx) // also samples the history
 		if !v.addSettings(ctx, &d, reachable) && err == nil && all.first == nil {
 			if len(d.Queues)+len(online.ConnectionSet) == 0 && !slices.ContainsFunc(all.groups, func(g Group) bool { return g.Name == in.Group }) {
