@@ -14,11 +14,11 @@ func failover(p page, offsetID string) {
 	p.sees(".stats", `SyncStateSet 1, 2, 3 SyncStateSet epoch \d+ Copies per write 2 Lease remaining [1-9][\d.]* s Only on the master 0 B`)
 	p.sees(master, first)
 
-	p.clickIn(master, "Drain")
+	p.clickIn(master, "Switch over")
 	p.sees(".banner", `An in-sync replica takes over: #\d, #\d`)
 	p.sees(".banner", "If you then stop it, writes continue")
 	p.review("ha-drain")
-	p.confirm("Drain")
+	p.confirm("Switch over")
 	p.sees(".member[data-state=drained][data-role=replica]", first)
 	p.sees(master, "^(?!.*"+first+")")
 	p.awaitInSync(p, 3) // the dialog may close before the switchover has ended

@@ -49,7 +49,7 @@ func switchover(p page) {
 	p.counts(".controllers li", 3)
 	eventually(p, func() error { _, err := p.admin.Drain(p.Context(), p.awaitInSync(p, 3)); return err })
 	p.awaitInSync(p, 3)
-	p.sees("table[aria-label=Events] tr", `Switchover #\d Planned handover \(drain or stop\): #\d replaced #\d as master`)
+	p.sees("table[aria-label=Events] tr", `Switchover #\d Planned switchover or stop: #\d replaced #\d as master`)
 	p.sees(".stats", "SyncStateSet 1, 2, 3")
 	// On a busy machine, a lease may lapse apart from the switchover. The page rightly lists that.
 	text := eval[string](p.tab, `document.body.innerText.replace(/.*no response from a Controller.*/g, "")`)
@@ -193,7 +193,7 @@ func backupAndRetention(p page) {
 	p.fill("Retention in hours", "720")
 	p.review("topic-retention")
 	p.confirm("Save")
-	p.sees("tr", " 30 d .*reserve.time=720")
+	p.sees("tr", `\d+ d \(fileReservedTime\) .*reserve.time=720`)
 
 	const tiers = `{ items: [
 		{ broker: "broker-a", state: "ok", url: "s3://backups/mq", backup: true, backupTime: Date.now() - 4000, unarchivedBytes: 0, objects: 1200, bytes: 2 ** 40, error: "" },

@@ -24,7 +24,7 @@ func TestClusterSettings(t *testing.T) {
 	p.click("Check")
 	p.sees(".banner.good", "accept this change")
 	p.confirm("Apply")
-	p.sees("tr", "^fileReservedTime .* 500 Applied: 3 ")
+	p.sees("tr", "^fileReservedTime .* 500 hours Applied: 3 ")
 
 	p.click("Edit")
 	p.fill("Value", "600")

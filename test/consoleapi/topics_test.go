@@ -95,8 +95,11 @@ func TestTopicSizeIsCountedOrEstimated(t *testing.T) {
 	require.InEpsilon(t, long, sizes[1].(object)["bytes"], 0.05)
 	require.Equal(t, object{"bytes": short, "estimated": false}, sizes[2])
 	require.Equal(t, sizes[2], v.ok("GET /topics/short", nil)["size"])
+	require.Equal(t, []any{"long", "short", "empty"}, column(v.ok("GET /topics?sort=size", nil)["items"], "name"))
+	require.Equal(t, []any{"empty"}, column(v.ok("GET /topics?sort=size&offset=2", nil)["items"], "name"))
 
 	partial := startConsole(t, n, dialer(func(addr string) bool { return addr == n.Brokers()[1] }))
+	require.NotEmpty(t, partial.ok("GET /topics?sort=size", nil)["notices"])
 	require.NotContains(t, partial.ok("GET /topics/short", nil), "size", "a part of the size is not shown as the size")
 	require.Equal(t, []any{nil, nil, nil}, column(partial.ok("GET /topics", nil)["items"], "size"))
 }

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/conf/javakeys"
+	"github.com/quorate/quorate/internal/conf/keydoc"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -34,6 +36,7 @@ type Setting struct {
 	Default *string `json:"default" doc:"Null if unknown"`
 	Source  string  `json:"source" doc:"Where the key was set, if the node reports it"`
 	Meaning string  `json:"meaning"`
+	Unit    string  `json:"unit" doc:"What the value counts, such as hours; empty if unknown"`
 }
 
 // LogLevelChange is the input of SetLogLevel.
@@ -98,10 +101,19 @@ func (v *View) describeBroker(ctx context.Context, d *NodeDetail) error {
 	return nil
 }
 
+// units has the unit of each key that counts something.
+var units = sync.OnceValue(func() map[string]string {
+	all := map[string]string{}
+	for _, e := range keydoc.All() {
+		all[e.Key] = e.Quantity()
+	}
+	return all
+})
+
 // settings annotates a configuration. defaults take precedence over Quorate's own.
 func (v *View) settings(kind string, config, sources, defaults map[string]string) (all List[Setting]) {
 	for _, p := range pairs(config) {
-		s := Setting{Pair: p, Source: sources[p.Key]}
+		s := Setting{Pair: p, Source: sources[p.Key], Unit: units()[p.Key]}
 		if v.options.DescribeKey != nil {
 			if value, meaning, known := v.options.DescribeKey(kind, p.Key); known {
 				s.Default, s.Meaning = &value, meaning

@@ -39,6 +39,7 @@ type ClusterSetting struct {
 	Key     string  `json:"key"`
 	Value   *string `json:"value" doc:"Null if the cluster does not set the key"`
 	Meaning string  `json:"meaning"`
+	Unit    string  `json:"unit"`
 }
 
 // BrokerSetting is the state of one key on one broker.
@@ -122,7 +123,7 @@ func (v *View) clusterSettings(status clusterconfig.Status) (all List[ClusterSet
 	}
 	maps.Copy(values, status.Values)
 	for _, s := range v.settings("broker", values, nil, nil) {
-		setting := ClusterSetting{Key: s.Key, Meaning: s.Meaning}
+		setting := ClusterSetting{Key: s.Key, Meaning: s.Meaning, Unit: s.Unit}
 		if _, set := status.Values[s.Key]; set {
 			setting.Value = &s.Value
 		}

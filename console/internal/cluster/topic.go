@@ -5,9 +5,12 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/retention"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -42,6 +45,8 @@ type Route struct {
 	Writable       bool       `json:"writable"`
 	Attributes     List[Pair] `json:"attributes"`
 	RetentionHours int64      `json:"retentionHours" doc:"How long the archive keeps messages; 0 for the broker's default"`
+	KeptHours      int64      `json:"keptHours" doc:"How long the broker keeps the topic's messages"`
+	KeptBy         string     `json:"keptBy" doc:"The broker key or attribute that sets keptHours; empty if unknown"`
 }
 
 // Topic describes one topic.
@@ -63,10 +68,11 @@ func (v *View) Topic(ctx context.Context, in *TopicRef) (TopicDetail, error) {
 		read := func(b broker) (protocol.TopicConfig, error) { return v.admin.TopicConfig(ctx, b.addr, in.Topic) }
 		for b, c := range gather(&d.Partial, readers(route.BrokerDatas), read) {
 			d.Type = cmp.Or(d.Type, c.Attributes[messageTypeAttribute])
+			kept := retention.Effective(v.brokerConfig(ctx, b), admin.RetentionHours(c.Attributes))
 			d.Route = append(d.Route, Route{
 				Broker: b.name, Address: b.addr, ReadQueues: c.ReadQueueNums, WriteQueues: c.WriteQueueNums,
 				Readable: c.Perm&protocol.PermRead != 0, Writable: c.Perm&protocol.PermWrite != 0, Attributes: pairs(c.Attributes),
-				RetentionHours: admin.RetentionHours(c.Attributes),
+				RetentionHours: admin.RetentionHours(c.Attributes), KeptHours: kept.Hours, KeptBy: kept.Key,
 			})
 			var lite map[string]int64
 			if c.Attributes[messageTypeAttribute] == names.LiteMessageType {
@@ -88,6 +94,15 @@ func (v *View) Topic(ctx context.Context, in *TopicRef) (TopicDetail, error) {
 		}
 		return d, nil
 	})
+}
+
+// brokerConfig is empty if a broker's keys cannot be read. That is no failure of a page, which a user with rights on one topic may open.
+func (v *View) brokerConfig(ctx context.Context, b broker) map[string]string {
+	config, _ := cached(ctx, v, cache.Lifetime{Min: 30 * time.Second}, keyOf("config", b), func(ctx context.Context) (map[string]string, error) {
+		text, err := v.admin.BrokerConfig(ctx, b.addr)
+		return admin.ParseConfig(text), err
+	})
+	return config
 }
 
 // consumersOf yields the offsets of each user group that consumes a topic at one broker.

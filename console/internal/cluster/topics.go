@@ -20,7 +20,7 @@ type TopicQuery struct {
 	Paging
 
 	Kind string `query:"kind" enum:"user,retry,dlq,system,all" default:"user"`
-	Sort string `query:"sort" enum:"name,backlog" default:"name"`
+	Sort string `query:"sort" enum:"name,backlog,size,rate" default:"name"`
 }
 
 // Topic is an entry of the topic list.
@@ -101,7 +101,7 @@ func (r registry) kindOf(topic string) string {
 	return "user"
 }
 
-// Topics lists topics. It reads the queues of the requested page only.
+// Topics lists topics. It reads the queues of the requested page only, unless the order needs those of all.
 func (v *View) Topics(ctx context.Context, in *TopicQuery) (Page[Topic], error) {
 	var (
 		consumers   progress
@@ -118,11 +118,12 @@ func (v *View) Topics(ctx context.Context, in *TopicQuery) (Page[Topic], error) 
 	for i, t := range topics {
 		topics[i].Backlog, topics[i].RateOut = consumers.topics[t.Name].Lag, consumers.topics[t.Name].Rate
 	}
-	if in.Sort == "backlog" {
-		slices.SortStableFunc(topics, func(a, b Topic) int { return cmp.Compare(b.Backlog, a.Backlog) })
+	order, err := v.sortTopics(ctx, topics, in)
+	if err != nil {
+		return Page[Topic]{}, err
 	}
 	page := Paginate(topics, in.Paging, c.Partial, func(t Topic) string { return t.Name })
-	page.merge(consumers.Partial)
+	page.merge(consumers.Partial, order)
 	rows := map[string]*Topic{}
 	for i, t := range page.Items {
 		rows[t.Name] = &page.Items[i]

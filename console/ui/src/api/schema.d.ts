@@ -873,6 +873,7 @@ export interface components {
         ClusterSetting: {
             key: string;
             meaning: string;
+            unit: string;
             /** @description Null if the cluster does not set the key */
             value: string | null;
         };
@@ -1955,6 +1956,13 @@ export interface components {
             address: string;
             attributes: components["schemas"]["Pair"][];
             broker: string;
+            /** @description The broker key or attribute that sets keptHours; empty if unknown */
+            keptBy: string;
+            /**
+             * Format: int64
+             * @description How long the broker keeps the topic's messages
+             */
+            keptHours: number;
             /** Format: int32 */
             readQueues: number;
             readable: boolean;
@@ -2030,6 +2038,8 @@ export interface components {
             meaning: string;
             /** @description Where the key was set, if the node reports it */
             source: string;
+            /** @description What the value counts, such as hours; empty if unknown */
+            unit: string;
             value: string;
         };
         SettingsChange: {
@@ -3808,7 +3818,7 @@ export interface operations {
                 offset?: number;
                 limit?: number;
                 kind?: "user" | "retry" | "dlq" | "system" | "all";
-                sort?: "name" | "backlog";
+                sort?: "name" | "backlog" | "size" | "rate";
             };
             header?: never;
             path?: never;

@@ -1,3 +1,4 @@
+import type { ReactNode } from 'react';
 import { Link } from 'wouter';
 import { format } from '../lib/format';
 import { links, type MessageRef } from '../lib/links';
@@ -30,4 +31,13 @@ export function lagColumn(rows: { lag: number }[] = []): Column<{ lag: number }>
     ),
     'number',
   ];
+}
+
+/** The value of a configuration key, with its unit if it has one. */
+export function Quantity({ unit, children }: { unit: string; children: ReactNode }) {
+  return (
+    <>
+      <code>{children}</code> {unit && <span className="muted">{unit}</span>}
+    </>
+  );
 }

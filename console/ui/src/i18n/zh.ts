@@ -2,8 +2,6 @@
 export const zh = {
   'A connected consumer may create the group again, without its offsets.':
     '在线的消费者可能重新创建该组，但位点不会恢复。',
-  'A drained broker keeps replicating, but is not elected master until it is resumed or restarted.':
-    '排空的 Broker 继续复制数据，但在恢复或重启前不会当选主节点。',
   'A full name, or * for the default of each one.': '填写完整名称；填写 * 则作为每个同类资源的默认值。',
   'A server is slow to respond. The page updates when it has.': '有服务器响应缓慢，收到响应后页面会自动更新。',
   'A size is missing if a broker is unreachable, or is not a current Quorate broker.':
@@ -28,12 +26,16 @@ export const zh = {
   Applied: '已生效',
   'Body contains': '消息体包含',
   Brokers: 'Broker',
+  'By rate': '按速率',
+  'By size': '按大小',
   'Cluster settings': '集群配置',
   'Cluster settings outrank each broker’s file. Preferences are stored in this browser.':
     '集群配置优先于各 Broker 的配置文件。偏好设置保存在此浏览器中。',
   Differs: '不一致',
   'Each broker returns to the value in its own file, or to the default.':
     '各 Broker 将恢复使用自身配置文件中的值或默认值。',
+  'Exclude from elections': '禁止当选',
+  'Excluded from elections': '已禁止当选',
   'From each broker’s file': '取自各 Broker 的配置文件',
   'I accept these risks': '我接受这些风险',
   'In effect': '当前值',
@@ -45,6 +47,9 @@ export const zh = {
   'Restart them one at a time:': '请逐个重启：',
   'Set keys': '设置配置项',
   'Settings on each broker': '各 Broker 上的配置',
+  'Switch over': '主从切换',
+  'The broker keeps replicating, but is not elected master until it is resumed or restarted.':
+    '该 Broker 继续复制数据，但在恢复或重启前不会当选主节点。',
   'The change was stored.': '变更已保存。',
   'The running brokers accept this change': '运行中的 Broker 均接受此变更',
   'This change has risks': '此变更存在风险',
@@ -159,9 +164,8 @@ export const zh = {
   DLQ: '死信',
   Down: '离线',
   Download: '下载',
-  Drain: '排空',
-  Drained: '已排空',
-  'Drains & retirements': '排空与下线',
+  Drained: '已停写',
+  'Drains & retirements': '停写与下线',
   Due: '到期',
   Duration: '耗时',
   Earliest: '最早',
@@ -344,7 +348,7 @@ export const zh = {
   Permalink: '固定链接',
   'Permission denied': '权限不足',
   Permissions: '权限',
-  'Planned handover (drain or stop)': '计划内切换（排空或停机）',
+  'Planned switchover or stop': '计划内主从切换或停机',
   'Point in time': '指定时间',
   Preferences: '偏好设置',
   Preview: '预览',
@@ -428,8 +432,8 @@ export const zh = {
   'Separated by spaces': '以空格分隔',
   'Set at startup': '启动时设置',
   'Set quota': '设置配额',
-  'Setting sources, the log level and draining need a current Quorate broker':
-    '配置来源、日志级别和排空需要当前版本的 Quorate Broker',
+  'Setting sources, the log level and switchovers need a current Quorate broker':
+    '配置来源、日志级别和主从切换需要当前版本的 Quorate Broker',
   Settings: '设置',
   'Settings per replica group': '各副本组的配置',
   'Show the next message that the group has not consumed': '查看该组尚未消费的下一条消息',

@@ -12,7 +12,7 @@ type Row = Schemas['Event'] | Switchover;
 
 export const CAUSES: Record<Switchover['cause'], readonly [Phrase, Tone]> = {
   first: ['First election', 'info'],
-  handover: ['Planned handover (drain or stop)', 'info'],
+  handover: ['Planned switchover or stop', 'info'],
   'stepped-down': ['The master stepped down', 'warn'],
   lost: ['The master stopped responding', 'warn'],
   unhealthy: ['The master’s disk was unhealthy', 'warn'],

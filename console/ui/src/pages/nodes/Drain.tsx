@@ -3,16 +3,17 @@ import { useApi } from '../../api/hooks';
 import { Action, ActionForm } from '../../components/Action';
 import { Loaded } from '../../components/Loaded';
 import { Banner } from '../../components/Status';
-import { t } from '../../i18n/translate';
+import { type Phrase, t } from '../../i18n/translate';
 import { nodeName } from './columns';
 
 export function Drain({ node }: { node: Schemas['Node'] }) {
   const { address } = node;
   if (!node.drainable) return null;
+  const label = node.role === 'master' ? 'Switch over' : 'Exclude from elections';
   if (node.state !== 'drained')
     return (
-      <Action key="drain" label="Drain" subject={nodeName(node)}>
-        <DrainForm address={address} />
+      <Action key="drain" label={label} subject={nodeName(node)}>
+        <DrainForm address={address} label={label} />
       </Action>
     );
   return (
@@ -24,7 +25,7 @@ export function Drain({ node }: { node: Schemas['Node'] }) {
   );
 }
 
-function DrainForm({ address }: { address: string }) {
+function DrainForm({ address, label }: { address: string; label: Phrase }) {
   const query = useApi('/nodes/{address}/what-if', { address });
   const blocked = !query.data || !!query.error || (query.data.master && query.data.successors.length === 0);
   const drain = async () => {
@@ -34,8 +35,8 @@ function DrainForm({ address }: { address: string }) {
       : result;
   };
   return (
-    <ActionForm confirm="Drain" destructive disabled={blocked} run={drain}>
-      <p>{t('A drained broker keeps replicating, but is not elected master until it is resumed or restarted.')}</p>
+    <ActionForm confirm={label} destructive disabled={blocked} run={drain}>
+      <p>{t('The broker keeps replicating, but is not elected master until it is resumed or restarted.')}</p>
       <Loaded query={query}>
         {({ master, successors, stopped }) => (
           <>

@@ -2,6 +2,7 @@ import { change, type Schemas } from '../../api/client';
 import { useApi } from '../../api/hooks';
 import { Action, ActionForm } from '../../components/Action';
 import { Card } from '../../components/Card';
+import { Quantity } from '../../components/Cells';
 import { Choices, Tabs } from '../../components/Choices';
 import { type Fields, Select } from '../../components/Form';
 import { Loaded } from '../../components/Loaded';
@@ -44,7 +45,7 @@ export function NodePage({ address }: { address: string }) {
             {d.runtime.length > 0 && !d.logLevel && (
               <Banner
                 tone="info"
-                title={t('Setting sources, the log level and draining need a current Quorate broker')}
+                title={t('Setting sources, the log level and switchovers need a current Quorate broker')}
               />
             )}
             {d.node.kind === 'proxy' ? (
@@ -94,7 +95,11 @@ function Configuration({ detail }: Props) {
             ),
             'wide',
           ],
-          ['Value', (s) => s.value && <code>{differs(s) ? <mark>{s.value}</mark> : s.value}</code>, 'wide'],
+          [
+            'Value',
+            (s) => s.value && <Quantity unit={s.unit}>{differs(s) ? <mark>{s.value}</mark> : s.value}</Quantity>,
+            'wide',
+          ],
           ['Default', (s) => s.default && <code className="muted">{s.default}</code>, 'wide'],
           ['Source', (s) => s.source || (detail.logLevel && t(differs(s) ? 'Set at startup' : 'Default')), 'wide'],
         ]}

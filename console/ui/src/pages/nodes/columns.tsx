@@ -21,7 +21,7 @@ export const NODE_ROLES = {
 export const NODE_STATES = {
   up: ['Up', 'good'],
   down: ['Down', 'bad'],
-  drained: ['Drained', 'warn'],
+  drained: ['Excluded from elections', 'warn'],
   unknown: ['Unknown', 'plain'],
 } as const;
 

@@ -1,6 +1,7 @@
 import type { Schemas } from '../../api/client';
 import { useApi } from '../../api/hooks';
 import { Card } from '../../components/Card';
+import { Quantity } from '../../components/Cells';
 import { Select } from '../../components/Form';
 import { Loaded } from '../../components/Loaded';
 import { Badge, StateBadge } from '../../components/Status';
@@ -64,7 +65,11 @@ function Values({ data: { cluster, settings, brokers } }: Props) {
           ),
           'wide',
         ],
-        ['Value', (s) => (s.value === null ? t('From each broker’s file') : <code>{s.value}</code>), 'wide'],
+        [
+          'Value',
+          (s) => (s.value === null ? t('From each broker’s file') : <Quantity unit={s.unit}>{s.value}</Quantity>),
+          'wide',
+        ],
         ['Brokers', (s) => <StateCounts rows={brokers.filter((b) => b.key === s.key)} />, 'wide'],
         [
           'Actions',

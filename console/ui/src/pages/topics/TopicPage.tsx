@@ -109,9 +109,10 @@ function Producers({ topic }: { topic: string }) {
   );
 }
 
-function retention(hours: number): string {
-  if (hours === 0) return t('Default');
-  return hours % 24 === 0 ? t('{0} d', hours / 24) : t('{0} h', hours);
+function retention({ keptHours, keptBy, retentionHours }: Schemas['Route']): string {
+  const time = (hours: number) => (hours > 0 && hours % 24 === 0 ? t('{0} d', hours / 24) : t('{0} h', hours));
+  if (keptBy) return `${time(keptHours)} (${keptBy})`;
+  return retentionHours === 0 ? t('Default') : time(retentionHours);
 }
 
 function RouteSettings({ detail }: Props) {
@@ -131,7 +132,7 @@ function RouteSettings({ detail }: Props) {
           ['Write queues', (r) => r.writeQueues, 'number'],
           ['Readable', (r) => t(r.readable ? 'Yes' : 'No')],
           ['Writable', (r) => t(r.writable ? 'Yes' : 'No')],
-          ['Retention', (r) => retention(r.retentionHours)],
+          ['Retention', (r) => retention(r)],
           ['Attributes', (r) => r.attributes.map((a) => `${a.key}=${a.value}`).join(', '), 'wide'],
           ['Actions', (r) => <EditTopic topic={detail.name} route={r} />, 'actions'],
         ]}

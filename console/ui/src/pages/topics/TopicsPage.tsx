@@ -11,7 +11,7 @@ import { CreateTopic } from './TopicActions';
 import { SizeNote, sizeText } from './TopicSize';
 
 const KINDS = { user: 'Application', retry: 'Retry', dlq: 'DLQ', system: 'System' } as const;
-const SORTS = { name: 'By name', backlog: 'By backlog' } as const;
+const SORTS = { name: 'By name', backlog: 'By backlog', size: 'By size', rate: 'By rate' } as const;
 
 export function TopicsPage() {
   const kind = useChoice('kind', KINDS);
