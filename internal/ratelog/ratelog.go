@@ -1,5 +1,6 @@
-// Package ratelog keeps requests from filling a log: of records with one message, a minute passes a few and counts the rest.
-// It relies on messages being constant, which the linter sees to: what differs is in attributes.
+// Package ratelog keeps repetition from filling a log. New passes a few records with one message in a minute, and counts the rest.
+// It relies on messages being constant, which the linter sees to: what differs is in attributes. Lasting logs a failure that a retry
+// loop meets again and again.
 package ratelog
 
 import (
