@@ -85,6 +85,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("controller configuration: %w", err)
 	}
+	root := logger // consensus names its own component
 	logger = logger.With("component", "controller")
 	if err := preflight.Controller(cfg.FS, cfg.StorePath, raftDir, logger); err != nil {
 		return nil, err
@@ -104,7 +105,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	s.client = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, ConnectTimeout: noticeTimeout, TLS: cfg.ClientTLS}, logger)
 	s.notices = newNotices(s.client, cfg.NoticesMax, logger)
 	s.machine.observe = s.applied
-	if s.node, err = consensus.Open(c, s.machine, logger); err != nil {
+	if s.node, err = consensus.Open(c, s.machine, root); err != nil {
 		return nil, fmt.Errorf("open controller state: %w", err)
 	}
 	return s, nil
@@ -158,13 +159,32 @@ const handlerTimeout = 5 * time.Second
 // applied is told of every command, on every Controller, in order.
 func (s *Server) applied(r replicas.Result) {
 	for _, e := range r.Events {
-		level := slog.LevelInfo
-		if e.Kind == replicas.ElectedUnclean {
-			level = slog.LevelError // acknowledged messages may be lost
-		}
-		s.logger.Log(context.Background(), level, "replica group changed", "event", e.Kind.String(), "group", e.Group, "broker_id", e.Broker, "epoch", e.Epoch, "detail", e.Detail)
+		s.logEvent(e)
 	}
 	s.poke()
+}
+
+// logEvent leaves warnings to the leader. The others would repeat them, and so would every start, which applies old commands again.
+func (s *Server) logEvent(e replicas.Event) {
+	level := slog.LevelInfo
+	switch {
+	case !s.leads():
+	case e.Kind == replicas.ElectedUnclean:
+		level = slog.LevelError // acknowledged messages may be lost
+	case e.Kind == replicas.MasterLost, (e.Kind == replicas.BallotBegun || e.Kind == replicas.Elected) && lead.AfterFailure(e.Detail):
+		level = slog.LevelWarn
+	}
+	about := []any{"group", e.Group}
+	if e.Broker != 0 {
+		about = append(about, "broker_id", e.Broker)
+	}
+	if e.Epoch != 0 {
+		about = append(about, "epoch", e.Epoch)
+	}
+	if e.Detail != "" {
+		about = append(about, "detail", e.Detail)
+	}
+	s.logger.Log(context.Background(), level, e.Kind.String(), about...) //nolint:sloglint // one literal per kind
 }
 
 // poke has the leader look at its groups soon.

@@ -227,7 +227,7 @@ func (s *Server) cleanBrokerData(ctx context.Context, c remoting.Call[protocol.C
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Warn("broker data cleaned by request", "group", h.BrokerName, "ids", h.BrokerControllerIDsToClean, "code", int(r.Code), "remote", c.Conn.RemoteAddr())
+	s.logger.Info("broker data cleaned by request", "group", h.BrokerName, "ids", h.BrokerControllerIDsToClean, "code", int(r.Code), "remote", c.Conn.RemoteAddr())
 	return outcome(r, nil, nil)
 }
 

@@ -109,6 +109,6 @@ func (s *Server) changeControllers(ctx context.Context, c remoting.Call[protocol
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Warn("membership changed by request", "action", h.Action, "node", h.ID, "address", h.Address, "remote", c.Conn.RemoteAddr())
+	s.logger.Info("membership changed by request", "action", h.Action, "node", h.ID, "address", h.Address, "remote", c.Conn.RemoteAddr())
 	return &remoting.Reply{}, nil
 }

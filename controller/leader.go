@@ -62,7 +62,7 @@ func (s *Server) begin(ctx context.Context) {
 	s.lead = lead.Begin(term, s.now(), s.settings.fixed.Terms())
 	s.mu.Unlock()
 	index, hash := s.machine.position()
-	s.logger.Info("leads", "term", term, "applied", index, "state_hash", hash)
+	s.logger.Info("this Controller is ready to elect masters", "term", term, "applied", index, "state_hash", hash)
 	s.poke()
 }
 

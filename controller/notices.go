@@ -73,7 +73,7 @@ func (n *notices) run(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 				defer cancel()
 				if err := n.client.InvokeOneway(ctx, addr, c); err != nil {
-					n.logger.Warn("cannot notify broker of a role change", "addr", addr, "error", err)
+					n.logger.Info("cannot notify broker of a role change; it learns of it with its next heartbeat", "addr", addr, "error", err)
 				}
 				return nil
 			})

@@ -45,6 +45,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -221,7 +222,7 @@ func Open(cfg Config, machine Machine, logger *slog.Logger) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, machine: machine, store: store, logger: logger.With("component", "consensus", "node", cfg.ID),
+		cfg: cfg, machine: machine, store: store, logger: ratelog.New(logger).With("component", "consensus", "node", cfg.ID),
 		queue: make(chan struct{}, cfg.QueueMax), changed: make(chan struct{}), over: make(chan error, 1),
 	}
 	if n.trans, err = newTransport(cfg, n, n.logger); err != nil {

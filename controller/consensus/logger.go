@@ -6,12 +6,12 @@ import (
 	"io"
 	"log" //nolint:depguard // the interface of hclog returns one of its loggers
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 )
 
-// slogger writes what raft has to say to a slog.Logger. What raft calls information happens at every election and is of
-// interest to debuggers only.
+// slogger writes the lines of the Raft library to a slog.Logger.
 type slogger struct {
 	to   *slog.Logger
 	name string
@@ -20,28 +20,43 @@ type slogger struct {
 
 func newLogger(to *slog.Logger) hclog.Logger { return &slogger{to: to} }
 
-func level(l hclog.Level) slog.Level {
-	switch {
-	case l >= hclog.Error:
-		return slog.LevelWarn // raft calls every connection that fails an error; what is lost or refused is said by this package
-	case l == hclog.Warn:
-		return slog.LevelInfo
-	default:
-		return slog.LevelDebug
+// levels has the messages whose level does not follow from the library's. It logs each failed call to a peer as an error, while the
+// transport logs an absent peer once, and seek a missing quorum.
+var levels = map[string]slog.Level{
+	"failed to heartbeat to":                           slog.LevelDebug,
+	"failed to appendEntries to":                       slog.LevelDebug,
+	"failed to make requestVote RPC":                   slog.LevelDebug,
+	"failed to start pipeline replication to":          slog.LevelDebug,
+	"failed to send snapshot to":                       slog.LevelDebug, // repeats the line of its cause
+	"failed to install snapshot":                       slog.LevelDebug, // the transport of the receiver logs it
+	"peer has newer term, stopping replication":        slog.LevelDebug,
+	"heartbeat timeout reached, starting election":     slog.LevelInfo,
+	"failed to contact quorum of nodes, stepping down": slog.LevelInfo,
+}
+
+// level maps the library's information and warnings to debugging, because every election and every lagging follower causes them.
+func level(l hclog.Level, msg string) slog.Level {
+	if own, ok := levels[msg]; ok {
+		return own
 	}
+	if l >= hclog.Error {
+		return slog.LevelWarn // a failure of the storage also ends Node.Run, with an error
+	}
+	return slog.LevelDebug
 }
 
 func (s *slogger) Log(l hclog.Level, msg string, args ...any) {
-	if len(args) > 0 {
-		for i, v := range args {
-			if e, ok := v.(error); ok {
-				args[i] = e.Error()
-			} else if f, ok := v.(hclog.Format); ok && len(f) > 0 {
-				args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
-			}
+	var about []any
+	for pair := range slices.Chunk(args, 2) {
+		last := len(pair) - 1
+		if f, ok := pair[last].(hclog.Format); ok && len(f) > 0 {
+			pair[last] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
+		}
+		if fmt.Sprint(pair[last]) != "" {
+			about = append(about, pair...)
 		}
 	}
-	s.to.Log(context.Background(), level(l), "raft", append([]any{"says", msg}, args...)...)
+	s.to.Log(context.Background(), level(l, msg), "Raft: "+msg, about...) //nolint:sloglint // the library's messages are literals
 }
 
 func (s *slogger) Trace(msg string, args ...any)  { s.Log(hclog.Trace, msg, args...) }

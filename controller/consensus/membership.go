@@ -183,7 +183,7 @@ func (n *Node) initialise(ctx context.Context, r *raft.Raft, state uint64) error
 			"To bootstrap a new cluster, set controllerAutoInit=true on every node")
 		return nil
 	case first != n.cfg.ID:
-		n.logger.Info("waiting for the node with the smallest id to bootstrap the cluster", "node", first)
+		n.logger.Info("waiting for the node with the smallest id to bootstrap the cluster", "waits_for", first)
 		return nil
 	}
 	said := ""
@@ -193,7 +193,11 @@ func (n *Node) initialise(ctx context.Context, r *raft.Raft, state uint64) error
 			return nil
 		}
 		if text := fmt.Sprint(missing, err); text != said {
-			n.logger.Info("bootstrap is waiting for every configured peer to confirm that it has no Raft state", "missing", missing, "error", err)
+			about := []any{"missing", missing}
+			if err != nil {
+				about = append(about, "error", err)
+			}
+			n.logger.Info("bootstrap is waiting for every configured peer to confirm that it has no Raft state", about...)
 			said = text
 		}
 		select {

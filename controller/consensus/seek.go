@@ -2,10 +2,13 @@ package consensus
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/ratelog"
 )
 
 // seekEvery is how many election timeouts a node waits for a leader before it looks why there is none.
@@ -14,23 +17,21 @@ const seekEvery = 10
 // seek says what an operator can do while so many members do not answer that there can be no leader: that they are gone for good, or
 // have moved, no software can know. Raft itself says only that its elections fail.
 func (n *Node) seek(ctx context.Context, r *raft.Raft) error {
-	for said := false; ; {
+	quorum := ratelog.Absence(n.logger, "no Raft quorum: a majority of Controllers is unreachable. If their addresses changed or they are permanently lost, "+
+		"see quorate cluster controllers recover --help", "the Controllers have a Raft quorum again")
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(seekEvery * n.cfg.Election):
 		}
-		if _, leader := r.LeaderWithID(); leader != "" {
-			said = false
-			continue
+		var err error
+		if _, leader := r.LeaderWithID(); leader == "" {
+			if missing, voters := n.missing(ctx, r); voters > 0 && 2*len(missing) >= voters {
+				err = fmt.Errorf("no response from %v", missing)
+			}
 		}
-		missing, voters := n.missing(ctx, r)
-		if said || voters == 0 || 2*len(missing) < voters {
-			continue
-		}
-		said = true
-		n.logger.Warn("no Raft quorum: a majority of Controllers is unreachable. If their addresses changed or they are permanently lost, "+
-			"see quorate cluster controllers recover --help", "missing", missing)
+		quorum.Report(ctx, err)
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
+
+	"github.com/quorate/quorate/internal/ratelog"
 )
 
 // serviceName is the gRPC service; its messages are bytes of this package (format_rpc.go).
@@ -73,9 +75,11 @@ type transport struct {
 	calls    context.Context // of Raft's calls to peers
 	abort    context.CancelFunc
 
-	mu        sync.Mutex
-	heartbeat func(raft.RPC)
-	conns     map[raft.ServerAddress]*grpc.ClientConn
+	mu           sync.Mutex
+	heartbeat    func(raft.RPC)
+	conns        map[raft.ServerAddress]*grpc.ClientConn
+	absences     map[raft.ServerID]*ratelog.Lasting // of the followers in absencesTerm
+	absencesTerm uint64
 }
 
 func newTransport(cfg Config, n *Node, logger *slog.Logger) (*transport, error) {
@@ -292,6 +296,9 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if err == nil {
 		err = checkResponder(id, target, resp.RPCHeader)
 	}
+	if isHeartbeat(args) {
+		t.absence(id, args.Term).Report(t.calls, err, "peer", string(id), "addr", string(target))
+	}
 	switch {
 	case err != nil && !isHeartbeat(args):
 		t.awaitPeer(id, target, args.Term)
@@ -299,6 +306,19 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		t.acks.record(id, args.Term, sent)
 	}
 	return err
+}
+
+// absence starts afresh in each term, because a node does not see a peer return while another one leads.
+func (t *transport) absence(id raft.ServerID, term uint64) *ratelog.Lasting {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.absences == nil || term > t.absencesTerm {
+		t.absences, t.absencesTerm = map[raft.ServerID]*ratelog.Lasting{}, term
+	}
+	if t.absences[id] == nil {
+		t.absences[id] = ratelog.Absence(t.logger, "cannot reach another Controller", "the other Controller is reachable again")
+	}
+	return t.absences[id]
 }
 
 // checkResponder refuses the response of another node than the one that Raft addressed. Raft does not check it, so a node that

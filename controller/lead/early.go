@@ -72,9 +72,9 @@ func (e *early) hint(g *replicas.Group, h *Heard, now time.Duration) string {
 	}
 	e.refilled = max(e.refilled, now) + spacing
 	if master.Gone {
-		return "early election: the master's heartbeat connection closed"
+		return reasonEarly + "the master's heartbeat connection closed"
 	}
-	return fmt.Sprintf("early election: no heartbeat from the master for %s", (now - master.At).Round(time.Millisecond))
+	return reasonEarly + fmt.Sprintf("no heartbeat from the master for %s", (now-master.At).Round(time.Millisecond))
 }
 
 // recent reports whether a broker is connected and was heard within three quarters of its silence threshold.

@@ -6,6 +6,7 @@ package lead
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/controller/replicas"
@@ -105,7 +106,7 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 	case gaveUp(g.Name, h, g.Authority()):
 		l.explainEnd(g, h, now, c, "the master renounced its epoch")
 	case g.Fenced() && h.shortened(g, g.Master):
-		c.Reason = "the master's log is shorter than it last reported"
+		c.Reason = reasonShortened
 	case l.MasterLives(g, h, now):
 		if c.Reason = t.relief.decide(g, h, now); c.Reason != "" {
 			break
@@ -115,13 +116,28 @@ func (l *Leadership) Election(g *replicas.Group, h *Heard, now time.Duration, at
 		}
 		t.silent = g.Authority()
 	case g.Fenced():
-		c.Reason, t.silent = "the master's lease expired", g.Authority()
+		c.Reason, t.silent = reasonLeaseExpired, g.Authority()
 	default:
-		c.Reason = "master heartbeat timeout"
+		c.Reason = reasonTimeout
 		c.Unclean = unclean
 	}
 	t.electing = true
 	return c
+}
+
+// The reasons for replacing a master that has failed, or their beginnings. The Raft log stores them, and the console matches them.
+const (
+	reasonShortened    = "the master's log is shorter than it last reported"
+	reasonLeaseExpired = "the master's lease expired"
+	reasonTimeout      = "master heartbeat timeout"
+	reasonEarly        = "early election: "
+	reasonUnhealthy    = "master is unhealthy: "
+)
+
+// AfterFailure reports whether the reason of an election is a failure of the master, as opposed to a start or a planned switchover.
+func AfterFailure(reason string) bool {
+	return slices.ContainsFunc([]string{reasonShortened, reasonLeaseExpired, reasonTimeout, reasonEarly, reasonUnhealthy},
+		func(start string) bool { return strings.HasPrefix(reason, start) })
 }
 
 // Elected ends the proposal of an election, whatever became of it.

@@ -60,7 +60,7 @@ func (r *relief) decide(g *replicas.Group, h *Heard, now time.Duration) string {
 		if better == 0 || now-r.since < ailingMax || now-r.decided < r.backoff() {
 			return ""
 		}
-		r.leaving, r.reason = r.watched, fmt.Sprintf("master is unhealthy: %s; broker %d is caught up", master.Ails, better)
+		r.leaving, r.reason = r.watched, reasonUnhealthy+fmt.Sprintf("%s; broker %d is caught up", master.Ails, better)
 		r.row, r.decided, r.graceful = r.row+1, now, true
 		h.relieved[Key{g.Name, g.Master}] = relieved{severity: master.severity(), epoch: g.Epoch, at: now}
 		h.noteSetback(Key{g.Name, g.Master}, now)
