@@ -38,7 +38,7 @@ func (n *Node) listenMetrics(ctx context.Context, cfg *exporter.Config) (net.Lis
 	if n.network != nil {
 		return nil, nil
 	}
-	l, err := cfg.Listen(ctx, func(text string) { n.logger.Warn("metrics port", "reason", text) })
+	l, err := cfg.Listen(ctx, func(text string) { n.logger.Warn("check the metrics port", "reason", text) })
 	n.reportMetricsPort(ctx, l)
 	return l, err
 }

@@ -3,10 +3,13 @@ package embed
 import (
 	"context"
 	"crypto/tls"
+	"log/slog"
 	"net"
 
 	"github.com/quorate/quorate/internal/certexpiry"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/protocol"
+	"github.com/quorate/quorate/proxy"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -28,17 +31,49 @@ var (
 	}
 )
 
-// reportOpenPorts records ports as unprotected, unless mode requires verified client certificates. It skips nil listeners.
+// reportOpenPorts records and logs ports as unprotected, unless mode requires verified client certificates. It skips nil listeners.
 func (n *Node) reportOpenPorts(ctx context.Context, name string, kind protocol.OpenPort, mode *remoting.TLSMode, ports ...net.Listener) {
+	for _, addr := range n.recordOpenPorts(name, kind, mode, ports) {
+		n.logOpenPort(ctx, name, kind, addr)
+	}
+}
+
+// reportProxyPorts is reportOpenPorts for ports that the brokers' ACL protects. It logs them once the proxy finds a broker without.
+func (n *Node) reportProxyPorts(s *proxy.Server, name string, kind protocol.OpenPort, mode *remoting.TLSMode, ports ...net.Listener) {
+	for _, addr := range n.recordOpenPorts(name, kind, mode, ports) {
+		n.group.Add("exposure of "+addr.String(), func(ctx context.Context) error {
+			select {
+			case <-s.BrokerWithoutACL():
+				n.logOpenPort(ctx, name, kind, addr)
+				<-ctx.Done()
+			case <-ctx.Done():
+			}
+			return nil
+		})
+	}
+}
+
+func (n *Node) recordOpenPorts(name string, kind protocol.OpenPort, mode *remoting.TLSMode, ports []net.Listener) (open []net.Addr) {
 	if n.network != nil || enforcesTLS(mode) && mode.Config.ClientAuth == tls.RequireAndVerifyClientCert {
-		return
+		return nil
 	}
 	kind.Name = name
 	for _, l := range ports {
 		if l != nil {
-			n.openPorts.Add(ctx, n.logger, l.Addr(), kind)
+			n.openPorts.Add(l.Addr(), kind)
+			open = append(open, l.Addr())
 		}
 	}
+	return open
+}
+
+// logOpenPort does not warn of a loopback port, or of the metrics port, which is open also in a secured cluster.
+func (n *Node) logOpenPort(ctx context.Context, name string, kind protocol.OpenPort, addr net.Addr) {
+	level := slog.LevelWarn
+	if openports.Loopback(addr) || kind == metricsAllows {
+		level = slog.LevelInfo
+	}
+	n.logger.Log(ctx, level, "port is open without credentials", "port", name, "listen", addr.String(), "clients_can", kind.Allows, "remedy", kind.Remedy)
 }
 
 // reportClusterPorts is reportOpenPorts for ports that cluster credentials protect.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -51,6 +52,26 @@ func TestProxyWithACLIsNoOpenPort(t *testing.T) {
 		log := runLogged(t, Config{NameServers: []NameServer{{}}, Proxies: []Proxy{p}}, func(*Node) {})
 		require.Equal(t, open, strings.Contains(log, `port="proxy (NameServer requests)"`), "%s: %s", key, log)
 	}
+}
+
+func TestProxyLogsItsPortOnceItFindsABrokerWithoutACL(t *testing.T) {
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	require.NoError(t, err)
+	defer log.Close()
+	n, err := Start(t.Context(), Config{Logger: slog.New(slog.NewTextHandler(log, nil)), NameServers: []NameServer{{}}, Proxies: []Proxy{{}}})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, n.Stop()) }()
+	reported := func() bool {
+		text, err := os.ReadFile(log.Name())
+		require.NoError(t, err)
+		return strings.Contains(string(text), "port=proxy ")
+	}
+	require.False(t, reported())
+
+	b, err := Start(t.Context(), Config{Brokers: []Broker{{Name: "b", Memory: true, Settings: map[string]string{"namesrvAddr": n.NameServers()[0]}}}})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, b.Stop()) }()
+	require.Eventually(t, reported, time.Minute, 10*time.Millisecond)
 }
 
 type listenerAt struct {

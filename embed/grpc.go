@@ -71,6 +71,7 @@ type grpcPlan struct {
 	tls      *remoting.TLSMode
 	acl      bool // its clients need credentials
 	serve    func(proxy.GRPCConfig, net.Listener) error
+	proxy    *proxy.Server // nil for a broker's own endpoint
 }
 
 func (n *Node) openGRPC(ctx context.Context) error {
@@ -95,7 +96,11 @@ func (n *Node) openGRPC(ctx context.Context) error {
 			return err
 		}
 		n.grpcEndpoints = append(n.grpcEndpoints, net.JoinHostPort(reachable(plan.host), strconv.Itoa(c.Port)))
-		if !plan.acl {
+		switch {
+		case plan.acl:
+		case plan.proxy != nil:
+			n.reportProxyPorts(plan.proxy, "gRPC endpoint", grpcAllows, plan.tls, l)
+		default:
 			n.reportOpenPorts(ctx, "gRPC endpoint", grpcAllows, plan.tls, l)
 		}
 	}

@@ -15,6 +15,6 @@ func TestReachableMetricsPortIsReported(t *testing.T) {
 	for _, l := range []net.Listener{nil, listenerAt{ip: net.IPv6loopback}, listenerAt{ip: net.IPv4zero}} {
 		n.reportMetricsPort(t.Context(), l)
 	}
-	require.Regexp(t, "WARN.*port=metrics listen=0.0.0.0:1", log.String())
+	require.Regexp(t, "INFO.*port=metrics listen=0.0.0.0:1", log.String())
 	require.Len(t, n.openPorts.Ports(), 1, "the list that doctor reads")
 }

@@ -127,12 +127,12 @@ func (n *Node) openProxy(ctx context.Context, cfg Config, p Proxy) error {
 	acl := c.Auth.Authentication || c.Auth.Plain
 	if !acl {
 		n.reportClusterPorts(ctx, "proxy (NameServer requests)", relayAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
-		n.reportOpenPorts(ctx, "proxy", proxyAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
+		n.reportProxyPorts(s, "proxy", proxyAllows, c.TLS, slices.Collect(maps.Values(listeners))...)
 	}
 	n.watchCertificate("proxy "+addr, c.TLS)
 	n.group.Add("proxy "+addr, n.starting.after(s.Run))
 	n.grpcPlans = append(n.grpcPlans, grpcPlan{
-		endpoint: p.GRPC, settings: values(p.Settings, p.Origins), host: c.BindAddress, tls: c.TLS, acl: acl, serve: s.AddGRPC,
+		endpoint: p.GRPC, settings: values(p.Settings, p.Origins), host: c.BindAddress, tls: c.TLS, acl: acl, serve: s.AddGRPC, proxy: s,
 	})
 	return nil
 }

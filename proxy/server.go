@@ -41,6 +41,7 @@ type Server struct {
 	instance     string     // see protocol.ServerState
 	watcher      *routes.Watcher
 	prober       *reach.Prober
+	noACL        chan struct{} // see BrokerWithoutACL
 	forwarder    *forward.Forwarder
 	transactions transactions
 	counters     counters
@@ -85,7 +86,11 @@ func newServer(cfg Config, listeners map[string]net.Listener, logger *slog.Logge
 	s.relay = remoting.NewClient(remoting.ClientConfig{Dial: cfg.Dial, TLS: cfg.ClientTLS.Relaying()}, logger)
 	s.nameServers, s.instance = nameservers.NewList(cfg.NameServers, cfg.Discovery, cfg.Dial, logger), rand.Text()
 	s.watcher = routes.New(s.nameServers, cfg.PollInterval, nameServerInvoker{s.client, s.relay}, logger)
-	s.prober = &reach.Prober{Watcher: s.watcher, NameServers: s.nameServers, Invoker: s.client, Instance: s.instance, Logger: logger}
+	s.noACL = make(chan struct{})
+	s.prober = &reach.Prober{
+		Watcher: s.watcher, NameServers: s.nameServers, Invoker: s.client, Instance: s.instance, Logger: logger,
+		NoACL: sync.OnceFunc(func() { close(s.noACL) }),
+	}
 	callers, _ := cfg.Auth.parse() // validated above
 	s.forwarder = forward.New(forward.Config{Hold: cfg.Hold, BytesMax: cfg.HeldBytesMax, Callers: callers, Trunks: cfg.trunks()}, s.watcher, s.client, logger)
 	for group, l := range listeners {
@@ -111,6 +116,9 @@ func newServer(cfg Config, listeners map[string]net.Listener, logger *slog.Logge
 	}
 	return s, nil
 }
+
+// BrokerWithoutACL is closed once the running proxy has found a master that serves clients without credentials.
+func (s *Server) BrokerWithoutACL() <-chan struct{} { return s.noACL }
 
 // Run serves until ctx ends, finishes the requests in flight and returns when its goroutines are gone. It may be called once.
 func (s *Server) Run(ctx context.Context) error {

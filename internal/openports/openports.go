@@ -1,9 +1,8 @@
-// Package openports records the unprotected ports of a process, for the startup log and for doctor.
+// Package openports records the unprotected ports of a process, for doctor.
 package openports
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -19,22 +18,15 @@ type List struct {
 	ports []protocol.OpenPort
 }
 
-// Add logs that addr is unprotected. A loopback address is no warning, and is not listed.
-func (l *List) Add(ctx context.Context, logger *slog.Logger, addr net.Addr, port protocol.OpenPort) {
-	port.Listen = addr.String()
-	level := slog.LevelInfo
-	if !Loopback(addr) {
-		level = slog.LevelWarn
-		l.mu.Lock()
-		l.ports = append(l.ports, port)
-		l.mu.Unlock()
-	}
-	about := []any{"port", port.Name, "listen", port.Listen, "clients_can", port.Allows, "remedy", port.Remedy}
-	if port.UnlessACL {
-		logger.Log(ctx, level, "port is open without credentials unless the brokers enable ACL", about...)
+// Add lists the unprotected port at addr, unless that is a loopback address.
+func (l *List) Add(addr net.Addr, port protocol.OpenPort) {
+	if Loopback(addr) {
 		return
 	}
-	logger.Log(ctx, level, "port is open without credentials", about...)
+	port.Listen = addr.String()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ports = append(l.ports, port)
 }
 
 // Loopback reports whether only this host can reach addr.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -115,7 +116,8 @@ func TestLocalModeOpensItsDefaultPortIfItCan(t *testing.T) {
 	}
 
 	g := start(ownHost())
-	require.Regexp(t, "open without credentials.*"+regexp.QuoteMeta(g.host+":8080"), g.Output())
+	open := regexp.MustCompile("open without credentials.*" + regexp.QuoteMeta(g.host+":8080"))
+	require.Eventually(t, func() bool { return open.MatchString(g.Output()) }, time.Minute, 50*time.Millisecond, "once the proxy has probed the broker")
 	require.Error(t, occupy(g.host))
 	taken := ownHost()
 	require.NoError(t, occupy(taken), "the port is bound to bindAddress only")

@@ -11,8 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/routes"
 )
@@ -59,6 +61,8 @@ type Prober struct {
 	Invoker     nameservers.Invoker
 	Instance    string // of this proxy, see protocol.ServerState
 	Logger      *slog.Logger
+	// NoACL is called for each response of a master that serves clients without credentials.
+	NoACL func()
 
 	status atomic.Pointer[Status]
 }
@@ -73,6 +77,7 @@ func (p *Prober) Status() Status {
 
 // Run probes until ctx ends.
 func (p *Prober) Run(ctx context.Context) {
+	absence := ratelog.Absence(p.Logger, "cannot reach a registered master", "all registered masters are reachable again")
 	var masters map[string]*master
 	for pause := retryPeriod; lifecycle.Sleep(ctx, pause); {
 		masters = p.probeAll(ctx, masters)
@@ -90,7 +95,8 @@ func (p *Prober) Run(ctx context.Context) {
 			s.Better = p.findBetter(ctx, slices.Concat(s.Reached, s.Unreachable))
 		}
 		if ctx.Err() == nil {
-			p.publish(s)
+			p.status.Store(&s)
+			absence.Report(ctx, s.failure())
 		}
 		if pause = period; len(s.Reached) < len(masters) {
 			pause = retryPeriod
@@ -98,16 +104,12 @@ func (p *Prober) Run(ctx context.Context) {
 	}
 }
 
-func (p *Prober) publish(s Status) {
-	before := p.Status()
-	p.status.Store(&s)
-	switch {
-	case slices.Equal(before.Unreachable, s.Unreachable) && before.Better == s.Better:
-	case len(s.Unreachable) > 0:
-		p.Logger.Warn("cannot reach a registered master", "masters", s.Unreachable, "ready", s.Better == "", "better_proxy", s.Better)
-	default:
-		p.Logger.Info("all registered masters are reachable again")
+// failure describes the unreachable masters, or is nil if there is none.
+func (s Status) failure() error {
+	if err := s.Err(); err != nil || len(s.Unreachable) == 0 {
+		return err
 	}
+	return fmt.Errorf("no response from %s; no other proxy reaches all masters, so this one stays ready", strings.Join(s.Unreachable, ", "))
 }
 
 // probeAll returns the state of the masters that are registered now. Any response shows that a master is reachable.
@@ -131,8 +133,13 @@ func (p *Prober) probeAll(ctx context.Context, before map[string]*master) map[st
 			switch response, err := p.Invoker.Invoke(ctx, g.Addr, protocol.NewRequest(&protocol.WhoAmIRequest{}, nil)); {
 			case err == nil && protocol.ResponseCode(response.Code) == protocol.RequestCodeNotSupported:
 				*m = master{next: began.Add(foreignPeriod)}
+				p.NoACL() // with ACL, RocketMQ denies a request before it looks at the code
 			case err == nil:
 				*m = master{}
+				var identity protocol.Identity
+				if response.Code == int32(protocol.Success) && fastjson.Unmarshal(response.Body, &identity) == nil && !identity.Authentication {
+					p.NoACL()
+				}
 			case m.silentSince.IsZero():
 				m.silentSince = began
 			}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -120,11 +121,14 @@ func (w *Watcher) watch(ctx context.Context, v *view, changed func()) {
 	w.mu.Lock()
 	w.views[v.addr] = v
 	w.mu.Unlock()
+	absence := ratelog.Absence(w.logger, "NameServer is unreachable; retrying", "NameServer is reachable")
 	every(ctx, w.interval, func() {
 		if v.version == "" && w.Idle != nil && w.Idle() && len(v.groups) > 0 && time.Since(v.heard) < idleInterval {
 			return
 		}
-		if err := w.poll(ctx, v); ctx.Err() == nil && w.record(v, err) {
+		err := w.poll(ctx, v)
+		absence.Report(ctx, err, "namesrv", v.addr)
+		if ctx.Err() == nil && w.record(v, err) {
 			changed()
 		}
 	})
@@ -218,11 +222,6 @@ func decodeListings(body []byte, epochsJSON string, before map[string]listing) (
 
 // record notes the result of a poll and reports whether Groups changed. While no NameServer responds, nothing changes.
 func (w *Watcher) record(v *view, err error) bool {
-	if err != nil && !v.failing {
-		w.logger.Warn("NameServer is unreachable; retrying", "namesrv", v.addr, "error", err)
-	} else if err == nil && v.failing {
-		w.logger.Info("NameServer is reachable", "namesrv", v.addr)
-	}
 	w.mu.Lock()
 	before := w.Groups()
 	after := before
@@ -233,7 +232,11 @@ func (w *Watcher) record(v *view, err error) bool {
 	}
 	w.mu.Unlock()
 	for name, g := range after {
-		if g != before[name] {
+		switch {
+		case g == before[name]:
+		case g.Addr == "":
+			w.logger.Info("replica group has no route", "broker", name)
+		default:
 			w.logger.Info("replica group route changed", "broker", name, "addr", g.Addr, "has_master", g.HasMaster, "down", g.Down)
 		}
 	}
