@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -25,11 +26,11 @@ const (
 // followClusterSettings synchronizes at the start, and whenever a NameServer's key-value config has changed. An idle broker makes no
 // request for it.
 func (b *Broker) followClusterSettings(ctx context.Context) error {
-	for failing := false; ; {
+	failures := ratelog.Consequence(b.logger, "cannot synchronize the cluster settings with a NameServer; retrying",
+		"cluster settings are synchronized again")
+	for {
 		finished, err := b.syncClusterSettings(ctx)
-		if err != nil && !failing && ctx.Err() == nil {
-			b.logger.Warn("cannot synchronize the cluster settings with a NameServer; retrying", "error", err)
-		}
+		failures.Report(ctx, err)
 		var retry <-chan time.Time
 		otherBucket := b.followBucket(ctx)
 		switch l := b.settings.layer(); {
@@ -38,7 +39,6 @@ func (b *Broker) followClusterSettings(ctx context.Context) error {
 		case err != nil, otherBucket, len(l.declined) > 0, !finished && l.saved.Document.Revision > 0:
 			retry = time.After(settingsRetry)
 		}
-		failing = err != nil
 		select {
 		case <-b.registrar.KVChanged():
 		case <-b.settings.soon:

@@ -1,8 +1,13 @@
 package broker
 
 import (
+	"context"
+	"log/slog"
+
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 )
 
 // conditionChanged records the beginning or the end of a condition in the event log.
@@ -10,7 +15,27 @@ func (b *Broker) conditionChanged(c condition.Condition, active bool) {
 	kind := event.ConditionEnded
 	if active {
 		kind = event.ConditionBegan
-		b.logger.Warn("broker is unhealthy", "condition", string(c.Kind), "problem", c.String(), "remedy", c.Kind.Traits().Remedy)
+		b.logCondition(context.Background(), c)
+	} else {
+		b.logger.Info("broker condition ended", "condition", string(c.Kind))
 	}
 	b.events.Add(event.Event{Kind: kind, Replica: event.NoReplica, Addr: b.addr, Reason: string(c.Kind) + ": " + c.String()})
+}
+
+func (b *Broker) logCondition(ctx context.Context, c condition.Condition) {
+	traits, level := c.Kind.Traits(), slog.LevelWarn
+	if traits.Stops {
+		level = slog.LevelError
+	}
+	b.logger.Log(ctx, level, "broker is unhealthy", "condition", string(c.Kind), "problem", c.String(), "remedy", traits.Remedy)
+}
+
+// remindOfConditions logs the active conditions again, so that a recent part of the log shows them.
+func (b *Broker) remindOfConditions(ctx context.Context) error {
+	for lifecycle.Sleep(ctx, ratelog.Reminder) {
+		for _, c := range b.conditions.Active() {
+			b.logCondition(ctx, c)
+		}
+	}
+	return nil
 }

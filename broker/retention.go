@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"strconv"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/metrics"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/store"
 )
@@ -147,12 +149,11 @@ func (b *Broker) retentionMetrics() metrics.Retention {
 
 // runReserve keeps disk space for what the states write before a file can be deleted.
 func (b *Broker) runReserve(ctx context.Context) error {
-	for failing := false; ctx.Err() == nil; lifecycle.Poll(ctx, reservePeriod) {
+	failures := ratelog.Fault(b.logger, slog.LevelWarn, "cannot reserve disk space for retention; retrying",
+		"disk space for retention is reserved again")
+	for ; ctx.Err() == nil; lifecycle.Poll(ctx, reservePeriod) {
 		err := b.reserve()
-		if err != nil && !failing {
-			b.logger.Warn("cannot reserve disk space for retention; retrying", "error", err)
-		}
-		failing = err != nil
+		failures.Report(ctx, err)
 	}
 	return nil
 }

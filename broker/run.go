@@ -152,6 +152,7 @@ func (b *Broker) reportStart() {
 
 // addDuties adds what depends on the role. Under a Controller it comes and goes with it.
 func (b *Broker) addDuties(g *lifecycle.Group) {
+	g.Add("conditions", b.remindOfConditions)
 	if b.authority != nil {
 		g.Add("authority", b.authority.Run)
 		g.Add("watch", func(ctx context.Context) error { return b.events.Watch(ctx, b.writesStopped, b.role.Look) })

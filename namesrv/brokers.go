@@ -56,7 +56,7 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 		who.Warn("registration refused", "remote", c.Conn.RemoteAddr(), "error", err)
 		return nil, err
 	case out.Stale:
-		who.Warn("registration ignored, a newer master has this id", "remote", c.Conn.RemoteAddr())
+		who.Info("registration ignored, a newer master has this id", "remote", c.Conn.RemoteAddr())
 		return &remoting.Reply{Header: &protocol.RegisterBrokerResponse{}}, nil
 	case out.New:
 		who.Info("broker registered", "topics", len(r.Topics))

@@ -202,7 +202,7 @@ func (s *Server) sendNotice(ctx context.Context, n route.Notice, to route.Member
 		MinBrokerID: &n.MinID, BrokerName: to.Name, MinBrokerAddr: n.MinAddr, OfflineBrokerAddr: n.Offline, HABrokerAddr: n.HAAddr,
 	}, nil))
 	if err != nil {
-		s.logger.Warn("cannot notify the broker of a new minimum broker id", "addr", to.Addr, "error", err)
+		s.logger.Info("cannot notify the broker of a new minimum broker id", "addr", to.Addr, "error", err)
 	}
 }
 

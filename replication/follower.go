@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 )
 
@@ -153,13 +154,12 @@ func signal(c chan struct{}) {
 	}
 }
 
-const (
-	stableAfter = 10 * time.Second // a connection that lived so long, or brought anything, resets the back-off
-	quietly     = 3                // attempts that may fail before anybody should look
-)
+// stableAfter is how long a connection that brings nothing must live to reset the back-off.
+const stableAfter = 10 * time.Second
 
 // Run follows until ctx ends or the log refuses bytes for good.
 func (f *Follower) Run(ctx context.Context) error {
+	absence := ratelog.Absence(f.logger, "replication from the master failed", "")
 	for failures := 0; ; failures++ {
 		began, end := time.Now(), f.sink.Appended().Load()
 		stage, err := f.once(ctx)
@@ -170,16 +170,15 @@ func (f *Follower) Run(ctx context.Context) error {
 		f.event(Event{Kind: "closed", Addr: f.Status().Addr, Reason: err.Error(), Stage: stage})
 		if time.Since(began) > stableAfter || f.sink.Appended().Load() > end {
 			failures = 0
+			if stage == "transfer" { // the connection was logged
+				absence.Reset()
+			}
 		}
 		wait := group.Backoff(failures)
 		if stage == "lookup" && f.cfg.Epoch > 0 && time.Since(f.origin) < slowPromotionFor {
 			wait = min(wait, slowPromotionRetry)
 		}
-		level := slog.LevelInfo // a master that has just begun may not say yet where it replicates
-		if failures >= quietly {
-			level = slog.LevelWarn
-		}
-		f.logger.Log(ctx, level, "replication from the master failed", "error", err, "retry_in", wait)
+		absence.Report(ctx, err)
 		select {
 		case <-ctx.Done():
 			return nil

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/sys/socket"
 )
 
@@ -74,6 +75,8 @@ type Server struct {
 	live    map[ha.BrokerID]*liveSender
 	refused map[ha.BrokerID]string // the instance that was refused last and has not been let in since
 	count   int
+
+	refusals *ratelog.Lasting // a switchover causes some, until the replicas have learned of it
 }
 
 type liveSender struct {
@@ -114,12 +117,14 @@ func NewServer(cfg ServerConfig, source Source, epochs Epochs, members Members, 
 	return &Server{
 		cfg: cfg, source: source, epochs: epochs, members: members, progress: progress, event: event, logger: logger,
 		granted: map[uint64]Claim{}, live: map[ha.BrokerID]*liveSender{}, refused: map[ha.BrokerID]string{},
+		refusals: ratelog.Absence(logger, "replica connection refused", ""),
 	}
 }
 
 // Reset closes every replica's connection and forgets the sessions granted so far: this broker's epoch changed, and who
 // follows it has to compare logs again before it is sent another byte.
 func (s *Server) Reset(cause error) {
+	s.refusals.Reset()
 	s.mu.Lock()
 	clear(s.granted)
 	live := slices.Collect(maps.Values(s.live))
@@ -202,8 +207,10 @@ func (s *Server) serve(ctx context.Context, conn net.Conn) {
 	kind := "refused"
 	if joined {
 		kind = "closed"
+		s.logger.Info("replica connection closed", "replica", int64(id), "remote_addr", addr, "error", err)
+	} else {
+		s.refusals.Report(ctx, err, "remote_addr", addr)
 	}
-	s.logger.Warn("replica connection closed", "replica", int64(id), "remote_addr", addr, "error", err)
 	s.event(Event{Kind: kind, Replica: id, Addr: addr, Reason: err.Error()})
 }
 
@@ -399,6 +406,7 @@ func (s *Server) run(ctx context.Context, conn net.Conn, reader *bufio.Reader, p
 			return err
 		}
 		undo = u
+		s.refusals.Reset()
 		s.logger.Info("replica connected", "replica", int64(c.ID), "remote_addr", p.Addr, "dialect", int(p.dialect))
 		s.event(Event{Kind: "connected", Replica: c.ID, Addr: p.Addr})
 		return nil

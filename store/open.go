@@ -386,7 +386,7 @@ func (r *recovery) scan() error {
 		}
 		if time.Since(progress) > progressEvery {
 			progress = time.Now()
-			s.logger.Info("recovering", slog.Int64("offset", offset), slog.Int64("files_end", r.files))
+			s.logger.Info("recovering the CommitLog", slog.Int64("offset", offset), slog.Int64("files_end", r.files))
 		}
 		return r.take(record)
 	})

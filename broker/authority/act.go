@@ -249,7 +249,7 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 		term.End(errors.New("the role changed during the switch"))
 		return nil, nil
 	}
-	k.deps.Logger.Info("master", "master_epoch", int32(v.Epoch), "from", start, "sync_state_set", v.Set.IDs())
+	k.deps.Logger.Info("broker became master", "master_epoch", int32(v.Epoch), "from", start, "sync_state_set", v.Set.IDs())
 	return k.run(ctx, term.Run, func(ctx context.Context) error { return k.duties.Master(ctx, a) }), nil
 }
 
@@ -291,7 +291,7 @@ func (k *Keeper) follow(ctx context.Context, v group.View) (stop func()) {
 	k.mu.Lock()
 	k.follower = f
 	k.mu.Unlock()
-	k.deps.Logger.Info("replica", "master", int64(v.Master), "master_epoch", int32(v.Epoch))
+	k.deps.Logger.Info("broker became a replica", "master", int64(v.Master), "master_epoch", int32(v.Epoch))
 	return k.run(ctx, func(ctx context.Context) error { return f.Run(ctx) },
 		func(ctx context.Context) error { return k.duties.Replica(ctx, v) })
 }

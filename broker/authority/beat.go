@@ -42,6 +42,7 @@ func (k *Keeper) beatOnce(ctx context.Context) (again time.Duration, err error) 
 	defer cancel()
 	a, err := k.deps.Controllers.Heartbeat(beat, h)
 	k.heard(a, err)
+	k.unheard.Report(ctx, err)
 	if err != nil {
 		err = k.unanswered(ctx, err)
 		return max(0, due-(k.deps.Clock()-sent)), err
@@ -61,7 +62,6 @@ func (k *Keeper) unanswered(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	k.deps.Logger.Debug("Controller heartbeat failed", "error", err)
 	if !errors.Is(err, ErrNotKnown) {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (k *Keeper) unanswered(ctx context.Context, err error) error {
 		return err
 	}
 	if err != nil && ctx.Err() == nil {
-		k.deps.Logger.Warn("the Controller rejects this broker's heartbeats", "error", err)
+		k.unheard.Report(ctx, err)
 		k.askedFor(err)
 	}
 	return nil

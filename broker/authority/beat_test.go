@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 )
@@ -48,6 +49,7 @@ func (r *registry) Register(_ context.Context, g Registration) (group.View, bool
 func TestABrokerWhoseHeartbeatsDoNotCountRegistersAnew(t *testing.T) {
 	fsys, c := vfs.NewMemory(1<<20), &registry{}
 	k := &Keeper{id: 7, member: group.NewMember(7, 0), deps: Deps{Controllers: c, Logger: slog.New(slog.DiscardHandler)}}
+	k.unheard = ratelog.Absence(k.deps.Logger, "failed", "ended")
 	k.identity = identityFile{fsys: fsys, name: "brokerIdentity", cluster: "c", broker: "a"}
 	k.incarnation = incarnation{fsys: fsys, name: "brokerIncarnation"}
 	require.NoError(t, k.identity.applied(7))

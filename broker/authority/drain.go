@@ -156,7 +156,7 @@ func (k *Keeper) switchOver(ctx context.Context, term *replication.Term, unelect
 	k.handedOver = k.deps.Clock()
 	closed = k.handedOver - began
 	k.mu.Unlock()
-	k.deps.Logger.Info("drained", "master", int64(k.View().Master), "without_master", closed)
+	k.deps.Logger.Info("graceful switchover finished", "master", int64(k.View().Master), "without_master", closed)
 	return closed, nil
 }
 

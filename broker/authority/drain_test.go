@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/replication"
@@ -120,7 +121,8 @@ func replica(t *testing.T, c Controllers) *Keeper {
 	t.Helper()
 	log, began := new(ends), time.Now()
 	k := &Keeper{
-		id: 1, member: group.NewMember(1, 0), check: make(chan struct{}, 1), hurry: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		unheard: ratelog.Absence(slog.New(slog.DiscardHandler), "failed", "ended"),
+		id:      1, member: group.NewMember(1, 0), check: make(chan struct{}, 1), hurry: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		elected: make(chan struct{}, 1), cfg: Config{Heartbeat: time.Second}, deps: Deps{
 			Log: log, Clock: func() time.Duration { return time.Since(began) }, Controllers: c, Logger: slog.New(slog.DiscardHandler),
 			Server: replication.NewServer(replication.ServerConfig{}, log, log, nil, nil, nil, slog.New(slog.DiscardHandler)),

@@ -4,19 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/ratelog"
 )
-
-// quietly is how often a broker that starts beside its Controllers fails to find a leader before anybody should look.
-const quietly = 4
 
 // enroll obtains this broker's id, registers, and learns the role it has. It tries until it succeeds, ctx ends, or the
 // store's identity turns out to be another's.
 func (k *Keeper) enroll(ctx context.Context) error {
+	absence := ratelog.Absence(k.deps.Logger, "not registered with the Controller yet; sends are rejected", "")
 	failures := 0
 	for {
 		err := k.enrollOnce(ctx)
@@ -28,11 +26,7 @@ func (k *Keeper) enroll(ctx context.Context) error {
 		if errors.Is(err, ErrIDTaken) { // the next id is there at once
 			wait = 0
 		}
-		level := slog.LevelInfo
-		if failures >= quietly && wait > 0 {
-			level = slog.LevelWarn
-		}
-		k.deps.Logger.Log(ctx, level, "not registered with the Controller yet; sends are rejected", "error", err, "retry_in", wait)
+		absence.Report(ctx, err)
 		failures++
 		select {
 		case <-ctx.Done():
@@ -92,6 +86,7 @@ func (k *Keeper) register(ctx context.Context, id ha.BrokerID, copies int) (grou
 func (k *Keeper) renew(ctx context.Context) error {
 	tick := time.NewTicker(renewEvery)
 	defer tick.Stop()
+	failures := ratelog.Consequence(k.deps.Logger, "cannot renew store incarnation; detection of cloned stores is delayed", "store incarnation renewed")
 	for {
 		select {
 		case <-ctx.Done():
@@ -104,12 +99,10 @@ func (k *Keeper) renew(ctx context.Context) error {
 			_, err = k.register(ask, k.ID(), 0)
 			cancel()
 		}
-		switch {
-		case errors.Is(err, ErrCopied):
+		if errors.Is(err, ErrCopied) {
 			return err
-		case err != nil && ctx.Err() == nil:
-			k.deps.Logger.Info("cannot renew store incarnation; detection of cloned stores is delayed", "error", err)
 		}
+		failures.Report(ctx, err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/replication"
 )
 
@@ -118,13 +119,11 @@ func (k *Keeper) introduceOne(ctx context.Context, id ha.BrokerID, epoch ha.Mast
 }
 
 // introduced notes how an introduction ended. What another mastership has begun says nothing about this one.
-func (k *Keeper) introduced(guests *introductions, i *introduction) {
+func (k *Keeper) introduced(ctx context.Context, guests *introductions, i *introduction, failures *ratelog.Lasting) {
 	if !guests.took(i) {
 		return
 	}
-	if i.err != nil {
-		k.deps.Logger.Warn("replica cannot join the SyncStateSet until it has synced the master's metadata", "replica", int64(i.id), "error", i.err)
-	}
+	failures.Report(ctx, i.err, "replica", int64(i.id))
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.term != guests.term {

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"
@@ -112,6 +113,7 @@ type Keeper struct {
 	identity        identityFile
 	promise         *promise
 	incarnation     incarnation
+	unheard         *ratelog.Lasting // failed heartbeats
 
 	turn  chan struct{} // capacity 1: the role changed
 	soon  chan struct{} // capacity 1: ask the Controller now
@@ -182,6 +184,7 @@ func New(cfg Config, policy Policy, timing group.Timing, cluster, broker, addr s
 		turn:        make(chan struct{}, 1), soon: make(chan struct{}, 1), check: make(chan struct{}, 1),
 		hurry: make(chan struct{}, 1), owing: make(chan struct{}, 1), elected: make(chan struct{}, 1), relieved: make(chan struct{}, 1),
 		balance: make(chan struct{}, 1),
+		unheard: ratelog.Absence(deps.Logger, "no Controller accepts this broker's heartbeats", "a Controller accepts this broker's heartbeats again"),
 	}
 	var err error
 	if k.promise, err = openPromise(deps.Files, deps.Promise); err != nil {
@@ -405,7 +408,7 @@ func (k *Keeper) endTerm(cause error) {
 	k.setMu.Lock()
 	k.set = nil
 	k.setMu.Unlock()
-	k.deps.Logger.Warn("broker is no longer master", "reason", cause)
+	k.deps.Logger.Info("broker is no longer master", "reason", cause) // the Controllers know whether that was planned, and warn if not
 }
 
 func kick(c chan struct{}) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/replication"
 )
@@ -45,7 +46,8 @@ func TestWhatALeaseOutlives(t *testing.T) {
 	state, err := group.NewSyncState(1, set, 2, 0, time.Second, c.now)
 	require.NoError(t, err)
 	k := &Keeper{
-		id: 1, member: group.NewMember(1, 4), cfg: Config{Heartbeat: time.Second},
+		unheard: ratelog.Absence(slog.New(slog.DiscardHandler), "failed", "ended"),
+		id:      1, member: group.NewMember(1, 4), cfg: Config{Heartbeat: time.Second},
 		check: make(chan struct{}, 1), soon: make(chan struct{}, 1), turn: make(chan struct{}, 1), hurry: make(chan struct{}, 1),
 		deps: Deps{Log: log, Controllers: c, Clock: clock, Logger: slog.New(slog.DiscardHandler)},
 	}

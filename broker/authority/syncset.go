@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/replication"
 )
 
@@ -27,12 +28,14 @@ func (k *Keeper) keepSet(ctx context.Context) error {
 	defer timer.Stop()
 	guests := newIntroductions()
 	defer guests.end()
+	failures := ratelog.Absence(k.deps.Logger, "cannot change the SyncStateSet", "the SyncStateSet can be changed again")
+	unsynced := ratelog.Absence(k.deps.Logger, "replica cannot join the SyncStateSet until it has synced the master's metadata", "replica has synced the master's metadata")
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case i := <-guests.over:
-			k.introduced(guests, i)
+			k.introduced(ctx, guests, i, unsynced)
 		case <-k.check:
 		case <-timer.C:
 		}
@@ -41,12 +44,12 @@ func (k *Keeper) keepSet(ctx context.Context) error {
 		k.mu.Unlock()
 		guests.of(term)
 		if term == nil {
+			failures.Reset()
+			unsynced.Reset()
 			timer.Reset(k.cfg.CheckSetPeriod)
 			continue
 		}
-		if err := k.proposeOnce(ctx, term, guests); err != nil && ctx.Err() == nil {
-			k.deps.Logger.Warn("cannot change the SyncStateSet", "error", err)
-		}
+		failures.Report(ctx, k.proposeOnce(ctx, term, guests))
 		timer.Reset(k.nextLook())
 	}
 }
@@ -98,7 +101,6 @@ func (k *Keeper) propose(ctx context.Context, term *replication.Term, p group.Pr
 		}
 		v.Set, v.SetEpoch = set, epoch
 		k.committed(term, p.Copies)
-		k.deps.Logger.Info("SyncStateSet changed", "set", set.IDs(), "sync_state_set_epoch", int32(epoch))
 		return k.learn(v)
 	case errors.Is(err, ErrNotCommitted):
 		k.withSet(func(s *group.SyncState) {

@@ -111,7 +111,7 @@ func (l *LockLog) take(ctx context.Context, group, clientID string, queues []Que
 			return append(renewed, table.confirm(group, fresh, serial)...), full, nil
 		}
 		if !lifecycle.Sleep(ctx, lockRetry) {
-			l.Registry.logger.Warn("queue locks denied because they cannot be replicated", "group", group, "client", clientID, "error", err)
+			l.Registry.logger.Info("queue locks denied because they cannot be replicated", "group", group, "client", clientID, "error", err)
 			return renewed, full, nil
 		}
 	}
@@ -129,7 +129,7 @@ func (l *LockLog) give(ctx context.Context, group, clientID string, queues []Que
 	unproved := l.prove(ctx)
 	if err := writes.wait(ctx); err != nil {
 		l.Registry.locks.unlogged.Store(true)
-		l.Registry.logger.Warn("queue lock release is not replicated yet", "group", group, "client", clientID, "error", err)
+		l.Registry.logger.Info("queue lock release is not replicated yet", "group", group, "client", clientID, "error", err)
 	}
 	return unproved
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -75,6 +76,7 @@ func (l *LockLog) Lead(ctx context.Context) error {
 	tick := lifecycle.NewPollTicker(checkpointPoll)
 	defer tick.Stop()
 	var relocatedEnd int64 // of the last checkpoint that was allowed to use the reserved space
+	failures := ratelog.Consequence(l.Registry.logger, "cannot checkpoint queue locks; retrying", "queue locks are checkpointed again")
 	for last, lastFile, repeat := (time.Time{}), int64(0), false; ; {
 		select {
 		case <-ctx.Done():
@@ -94,13 +96,13 @@ func (l *LockLog) Lead(ctx context.Context) error {
 		// Repeating a checkpoint that no replica confirms would use up the reserved space.
 		relocation := (rolled || wanted) && l.Store.Confirmed().Load() >= relocatedEnd
 		err := l.checkpoint(ctx, relocation)
+		failures.Report(ctx, err)
 		if relocation {
 			relocatedEnd = l.Store.Appended().Load()
 		}
 		if err != nil {
 			if ctx.Err() == nil {
 				table.unlogged.Store(true)
-				l.Registry.logger.Warn("cannot checkpoint queue locks; retrying", "error", err)
 			}
 			continue
 		}

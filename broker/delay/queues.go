@@ -35,7 +35,7 @@ func (s *Schedule) startLevels(ctx context.Context, wg *sync.WaitGroup, started 
 	for level := started + 1; level <= last; level++ {
 		if _, end := s.Progress(level); level > len(s.levels) && s.start(level) < end {
 			s.deps.Logger.Warn("messages wait at a level that messageDelayLevel no longer has; they may be delivered early",
-				"level", level, "count", end-s.start(level))
+				"delay_level", level, "count", end-s.start(level))
 		}
 		wg.Go(func() {
 			if unrecalled[level] {

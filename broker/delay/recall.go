@@ -59,7 +59,7 @@ func (s *Schedule) retryRecall(ctx context.Context, level int) {
 			return
 		}
 		if failures%600 == 0 && ctx.Err() == nil {
-			s.deps.Logger.Error("cannot determine which delayed messages were already delivered; retrying", "level", level, "error", err)
+			s.deps.Logger.Error("cannot determine which delayed messages were already delivered; retrying", "delay_level", level, "error", err)
 		}
 		pause(ctx, retryPauseMax)
 	}
@@ -89,10 +89,10 @@ func (s *Schedule) recallLevel(ctx context.Context, level int) (moved bool, err 
 		return false, err
 	}
 	if r.left <= 0 {
-		s.deps.Logger.Warn("search for recent deliveries reached its limit; delayed messages may be duplicated", "level", level, "offset", last)
+		s.deps.Logger.Warn("search for recent deliveries reached its limit; delayed messages may be duplicated", "delay_level", level, "offset", last)
 	}
 	if last > next {
-		s.deps.Logger.Info("recovered delay offset from the CommitLog", "level", level, "count", last-next)
+		s.deps.Logger.Info("recovered delay offset from the CommitLog", "delay_level", level, "count", last-next)
 	}
 	s.progress.delivered(level, max(next, last), end)
 	return true, nil

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -223,6 +224,8 @@ func (s *Schedule) deliver(ctx context.Context, level int) { //nolint:gocognit /
 	offset := s.start(level)
 	entries := make([]store.QueueEntry, entriesPerRead)
 	failures := 0
+	reads := ratelog.Fault(s.deps.Logger, slog.LevelError, "cannot read the schedule queue; retrying", "the schedule queue is readable again")
+	deliveries := ratelog.Consequence(s.deps.Logger, "cannot deliver delayed message; retrying", "delayed messages are delivered again")
 	for ctx.Err() == nil {
 		s.progress.set(level, offset)
 		n, err := s.deps.Log.QueueEntries(Topic, queue, offset, entries)
@@ -232,12 +235,12 @@ func (s *Schedule) deliver(ctx context.Context, level int) { //nolint:gocognit /
 			continue
 		}
 		if err != nil && !errors.Is(err, store.ErrQueueNotFound) {
-			if failures++; failures == 1 || failures%600 == 0 {
-				s.deps.Logger.Error("cannot read the schedule queue; retrying", "level", level, "offset", offset, "error", err)
-			}
+			failures++
+			reads.Report(ctx, err, "delay_level", level, "offset", offset)
 			pause(ctx, min(retryPauseMin*time.Duration(failures), retryPauseMax))
 			continue
 		}
+		reads.Report(ctx, nil, "delay_level", level)
 		if _, high := s.deps.Log.QueueBounds(Topic, queue); n == 0 && offset > high {
 			pause(ctx, retryPauseMax)
 			offset = s.start(level)
@@ -260,10 +263,9 @@ func (s *Schedule) deliver(ctx context.Context, level int) { //nolint:gocognit /
 		if next > offset {
 			offset, failures = next, 0
 		}
+		deliveries.Report(ctx, err, "delay_level", level, "offset", offset)
 		if err != nil && ctx.Err() == nil {
-			if failures++; failures == 1 || failures%600 == 0 {
-				s.deps.Logger.Warn("cannot deliver delayed message; retrying", "level", level, "offset", offset, "error", err)
-			}
+			failures++
 			pause(ctx, min(retryPauseMin*time.Duration(failures), retryPauseMax))
 		}
 	}

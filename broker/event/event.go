@@ -113,14 +113,10 @@ func Open(files Files, now func() time.Time, logger *slog.Logger) *Log {
 	return l
 }
 
-// Add records e and logs it.
+// Add records e. It also logs it, unless the source of its kind does.
 func (l *Log) Add(e Event) {
 	e.Reason = short(e.Reason)
-	if e.Kind == ConsumerMoved { // the log limits the lines of each message, and many moves must not hide other events
-		l.logger.Info("consumer moved", "kind", e.Kind, "reason", e.Reason)
-	} else {
-		l.logger.Info("event", "kind", e.Kind, "replica", e.Replica, "remote_addr", e.Addr, "from", e.From, "to", e.To, "reason", e.Reason)
-	}
+	l.log(e)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last++

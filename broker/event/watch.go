@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 )
 
 // ErrReplica tells Watch that writes neither stop nor continue at this broker, because it is not the master.
@@ -16,18 +17,21 @@ const watchEvery = time.Second
 
 // Watch records when writes stop and when they go on, until ctx ends. writable says why a send would be refused by the
 // store or the role; look, called each time, lets its owner record what it sees itself.
-func (l *Log) Watch(ctx context.Context, writable func() error, look func()) error {
+func (l *Log) Watch(ctx context.Context, writable func() error, look func(context.Context)) error {
 	tick := lifecycle.NewPollTicker(watchEvery)
 	defer tick.Stop()
+	refusals := ratelog.Absence(l.logger, "broker does not accept writes", "broker accepts writes again")
 	stopped := ""
 	for {
-		look()
-		reason := ""
-		if err := writable(); errors.Is(err, ErrReplica) {
-			stopped = ""
+		look(ctx)
+		reason, err := "", writable()
+		if errors.Is(err, ErrReplica) {
+			stopped, err = "", nil
+			refusals.Reset()
 		} else if err != nil {
 			reason = err.Error()
 		}
+		refusals.Report(ctx, err)
 		switch {
 		case reason != "" && stopped == "":
 			l.Add(Event{Kind: WritesStopped, Replica: NoReplica, Reason: reason})

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/extension"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -186,18 +187,21 @@ var errNoMaster = errors.New("the master's address is unknown")
 
 // Run keeps a replica like its master until ctx ends.
 func (s *Syncer) Run(ctx context.Context) error {
-	ok, failing := false, false
+	failures := ratelog.Consequence(s.deps.Logger, "cannot sync metadata from the master; keeping the local copy", "metadata is synced from the master again")
+	ok := false
 	for {
 		err := errors.Join(s.Topics(ctx), s.progress(ctx, false))
 		switch {
 		case ctx.Err() != nil:
 			return nil //nolint:nilerr // asked to stop
-		case err == nil && (!ok || failing):
+		case err == nil && !ok:
 			s.deps.Logger.Info("metadata synced from the master", "master", s.deps.Master())
-			ok, failing = true, false
-		case err != nil && !failing && !errors.Is(err, errNoMaster) && !errors.Is(err, errMasterChanged):
-			s.deps.Logger.Warn("cannot sync metadata from the master; keeping the local copy", "error", err)
-			failing = true
+			ok = true
+			failures.Reset()
+		case errors.Is(err, errNoMaster), errors.Is(err, errMasterChanged):
+			failures.Reset()
+		default:
+			failures.Report(ctx, err)
 		}
 		wait := period
 		if !ok {

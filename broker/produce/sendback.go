@@ -97,7 +97,9 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	// A flush or a replica that did not answer in time is no success: the consumer keeps the message then, and gives it back
 	// once more.
 	if code := CodeOf(result.Err); code != protocol.Success {
-		h.deps.Logger.Warn("cannot store message for consumer retry", "consumer_group", r.Group, "offset", r.Offset, "error", result.Err)
+		if result.Err.Stage != write.Authority { // every switchover refuses some
+			h.deps.Logger.Warn("cannot store message for consumer retry", "consumer_group", r.Group, "offset", r.Offset, "error", result.Err)
+		}
 		return nil, protocol.Errorf(code, "%s", result.Err.Error())
 	}
 	h.deps.Meter.SentBack([]byte(r.Group), record.Topic)

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -60,7 +61,8 @@ const (
 
 // carry has a master copy key-value changes and topic deletions between NameServers that report different versions (ADR 0033).
 func (r *Registrar) carry(ctx context.Context) {
-	failing := false
+	failures := ratelog.Consequence(r.logger, "cannot copy key-value config between NameServers; retrying",
+		"key-value config is copied between NameServers again")
 	for {
 		select {
 		case <-ctx.Done():
@@ -74,13 +76,10 @@ func (r *Registrar) carry(ctx context.Context) {
 			}
 		}
 		if len(byVersion) < 2 || r.rank.Load().id != 0 {
+			failures.Reset()
 			continue
 		}
-		err := r.exchange(ctx, slices.Collect(maps.Values(byVersion)))
-		if err != nil && !failing && ctx.Err() == nil {
-			r.logger.Warn("cannot copy key-value config between NameServers; retrying", "error", err)
-		}
-		failing = err != nil
+		failures.Report(ctx, r.exchange(ctx, slices.Collect(maps.Values(byVersion))))
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 )
@@ -219,7 +220,7 @@ func (r *Registrar) await(ctx context.Context, subject string, value int64, of f
 		}
 		waiting.Go(func() {
 			if err := of(t).Wait(ctx, value); err != nil {
-				r.logger.Warn("change is not registered with the NameServer yet", "change", subject, "namesrv", t.addr, "error", err)
+				r.logger.Info("change is not registered with the NameServer yet", "change", subject, "namesrv", t.addr, "error", err)
 			}
 			giveUp()
 		})
@@ -275,6 +276,7 @@ func (r *Registrar) Run(ctx context.Context) error {
 func (r *Registrar) serve(ctx context.Context, t *target) {
 	pause := retryPauseMin
 	defer t.waiting.Store(nil)
+	absence := ratelog.Absence(r.logger, "cannot register with the NameServer; retrying", "")
 	for ctx.Err() == nil {
 		change, err := r.refresh(ctx, t)
 		if err != nil {
@@ -282,14 +284,14 @@ func (r *Registrar) serve(ctx context.Context, t *target) {
 				break
 			}
 			t.registered.Store(false) // the next attempt sends everything
-			if !t.failing.Swap(true) {
-				r.logger.Warn("cannot register with the NameServer; retrying", "namesrv", t.addr, "error", err)
-			}
+			t.failing.Store(true)
+			absence.Report(ctx, err, "namesrv", t.addr)
 			lifecycle.Sleep(ctx, pause)
 			pause = min(2*pause, retryPauseMax)
 			continue
 		}
 		pause = retryPauseMin
+		absence.Reset() // the registration is logged
 		r.succeeded(t, change)
 		next, cancel := context.WithTimeout(ctx, probeInterval)
 		if t.wake.Store(&cancel); t.stale.Load() {
@@ -406,7 +408,7 @@ func (r *Registrar) unregister(ctx context.Context, t *target) {
 		BrokerName: r.self.Broker, BrokerAddr: r.Addr(), ClusterName: r.self.Cluster, BrokerID: r.rank.Load().id,
 	}, nil)
 	if err != nil {
-		r.logger.Warn("cannot unregister from the NameServer; the registration will expire", "namesrv", t.addr, "error", err)
+		r.logger.Info("cannot unregister from the NameServer; the registration will expire", "namesrv", t.addr, "error", err)
 	}
 }
 

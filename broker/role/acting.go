@@ -120,7 +120,7 @@ func (k *Keeper) act(ctx context.Context, tick *time.Ticker, duties func(context
 	k.stand.mu.Lock()
 	k.stand.acting, k.stand.stop, k.stand.over = false, nil, nil
 	k.stand.mu.Unlock()
-	k.deps.Logger.Warn("this replica is no longer acting master")
+	k.deps.Logger.Info("this replica is no longer acting master")
 	k.record(event.Event{Kind: event.ActingEnded, Replica: int64(k.id())})
 }
 

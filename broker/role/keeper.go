@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/replication"
@@ -100,6 +101,7 @@ type Keeper struct {
 	agreed atomic.Pointer[string] // the address at which the last Agree found a master; nil if it failed
 
 	term     *replication.Term     // nil at a replica
+	missing  *ratelog.Lasting      // replicas that this master lacks
 	server   *replication.Server   // of the HA port
 	follower *replication.Follower // nil at a master
 	given    Given                 // nil: the role is configured, and the two above never change
@@ -132,6 +134,7 @@ func New(cfg Config, policy Policy, self Identity, deps Deps) (*Keeper, error) {
 		deps.Now = time.Now
 	}
 	k := &Keeper{cfg: cfg, self: self, deps: deps, began: deps.Log.Appended().Load(), instance: rand.Text()}
+	k.missing = ratelog.Consequence(deps.Logger, "the replica group has fewer copies than it should", "all replicas are in sync again")
 	k.policy.Store(&policy)
 	k.members.init()
 	k.stand.soon, k.refused.asked = make(chan struct{}, 1), make(chan struct{})

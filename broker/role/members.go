@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -157,15 +158,10 @@ func (k *Keeper) Watch(ctx context.Context) error {
 	if !k.cfg.SlaveActing {
 		beat.Stop()
 	}
-	failing := false
+	failures := ratelog.Consequence(k.deps.Logger, "cannot refresh the replica group's members", "the replica group's members are refreshed again")
 	for {
-		if err := k.askMembers(ctx); err != nil && ctx.Err() == nil {
-			if !failing && k.hasPeers() { // of a NameServer that is down, the registrar tells
-				k.deps.Logger.Warn("cannot refresh the replica group's members", "error", err)
-			}
-			failing = true
-		} else {
-			failing = false
+		if err := k.askMembers(ctx); err == nil || k.hasPeers() { // the registrar logs a NameServer that is down
+			failures.Report(ctx, err)
 		}
 		for waiting := true; waiting; {
 			select {

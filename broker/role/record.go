@@ -2,6 +2,8 @@ package role
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -128,9 +130,17 @@ func (k *Keeper) AskedFor(before, after Asked) {
 	})
 }
 
-// Look has the Term look how many copies a send would need, so that a change is recorded without one.
-func (k *Keeper) Look() {
-	if term := k.mastership(); term != nil {
-		_, _ = term.Need() // a refusal is what Changed records
+// Look has the Term look how many copies a send would need, so that a change is recorded without one. It also logs replicas that stay away.
+func (k *Keeper) Look(ctx context.Context) {
+	term := k.mastership()
+	if term == nil {
+		k.missing.Reset()
+		return
 	}
+	_, _ = term.Need() // a refusal is what Changed records
+	var missing error
+	if _, why := k.whyMissing(); why != "" {
+		missing = errors.New(why)
+	}
+	k.missing.Report(ctx, missing)
 }

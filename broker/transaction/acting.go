@@ -3,6 +3,7 @@ package transaction
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strconv"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
@@ -68,7 +70,9 @@ func (t *Transactions) Act(ctx context.Context, out Escape) error {
 	defer t.standing.CompareAndSwap(s, nil)
 	tick := time.NewTicker(cfg.CheckInterval)
 	defer tick.Stop()
-	for failing := false; ; {
+	failures := ratelog.Fault(t.deps.Logger, slog.LevelWarn, "cannot forward half messages to another replica group; they wait for the master",
+		"half messages are forwarded again")
+	for {
 		select { // first of all: a master that is back soon keeps its transactions
 		case <-ctx.Done():
 			s.leave()
@@ -81,10 +85,7 @@ func (t *Transactions) Act(ctx context.Context, out Escape) error {
 		case <-tick.C:
 		}
 		err := now.escapeAll(ctx, out)
-		if err != nil && !failing && ctx.Err() == nil {
-			t.deps.Logger.Warn("cannot forward half messages to another replica group; they wait for the master", "error", err)
-		}
-		failing = err != nil
+		failures.Report(ctx, err)
 	}
 }
 

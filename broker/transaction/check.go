@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -100,9 +101,7 @@ func (t *Transactions) round(ctx context.Context) {
 		})
 		err = errors.Join(err, failed, t.askAll(ctx))
 	}
-	if err != nil && ctx.Err() == nil {
-		t.deps.Logger.Warn("some transactions could not be checked; retrying in the next round", "error", err)
-	}
+	staged.Warn(ctx, t.deps.Logger, "some transactions could not be checked; retrying in the next round", err)
 	if err == nil { // otherwise the counts are incomplete
 		t.waiting.Store(&waiting)
 		t.metrics.set(waiting, time.Now())

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -39,18 +40,18 @@ func (t *Transactions) writeOp(ctx context.Context, body []byte) {
 		Topic: topic.OpHalf, Body: body, Properties: message.MakeProperties(map[string]string{message.Tags: opTag}),
 		BornTimestamp: time.Now().UnixMilli(), BornHost: t.deps.Host, StoreHost: t.deps.Host, Rewrite: true,
 	}
-	for failures := 0; ; failures++ {
+	failures := ratelog.Consequence(t.deps.Logger, "cannot write transaction op record; retrying", "transaction op record written")
+	for {
 		r := t.deps.Writer.Write(ctx, write.Request{Message: &m, Received: time.Now(), NoWait: true, Background: true})
 		if r.Err == nil || r.Appended.End > 0 {
+			failures.Report(ctx, nil)
 			return
 		}
-		if failures%100 == 0 {
-			t.deps.Logger.Warn("cannot write transaction op record; retrying", "error", r.Err)
-		}
+		failures.Report(ctx, r.Err)
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			t.deps.Logger.Warn("transaction op record not written; its transactions will be checked again", "error", r.Err)
+			t.deps.Logger.Info("transaction op record not written; its transactions will be checked again", "error", r.Err)
 			return
 		}
 	}

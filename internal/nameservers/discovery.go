@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/textfile"
 )
 
@@ -126,6 +127,7 @@ func (l *List) Run(ctx context.Context) {
 		<-ctx.Done()
 		return
 	}
+	failures := ratelog.Absence(f.logger, "cannot discover NameServers; retrying", "NameServer discovery works again")
 	for pause := time.Duration(0); ; {
 		addrs, err := f.find(ctx)
 		if ctx.Err() != nil {
@@ -141,14 +143,8 @@ func (l *List) Run(ctx context.Context) {
 		default:
 			close(l.tried)
 		}
-		switch {
-		case err != nil && pause == 0:
-			f.logger.Warn("cannot discover NameServers; retrying", "error", err, "using", strings.Join(l.Addrs(), ";"))
-			pause = retryPauseMin
-		case err != nil:
-			pause = min(2*pause, retryPauseMax)
-		case pause != 0:
-			f.logger.Info("NameServer discovery works again")
+		failures.Report(ctx, err, "known_namesrvs", len(l.Addrs()))
+		if pause = min(max(2*pause, retryPauseMin), retryPauseMax); err == nil {
 			pause = 0
 		}
 		if !lifecycle.Sleep(ctx, min(cmp.Or(pause, f.period), f.period)) {

@@ -234,7 +234,7 @@ func TestTwoReplicasOfOneIDAreOneCopy(t *testing.T) {
 	g.start(2)
 	refused(0)
 	refused(2)
-	require.Contains(t, g.members[0].Output(), "kind=replica-refused replica=1")
+	require.Contains(t, g.members[0].Output(), `msg="replica refused" component=replication replica=1`)
 	from := time.Now()
 	g.acked(100)
 	g.ledger.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -20,11 +21,13 @@ const (
 )
 
 func (c *Control) newCopier() *replicagroup.Copier {
+	failures := ratelog.Consequence(c.deps.Logger, "cannot compare users with the master; keeping the local copy",
+		"comparing users with the master no longer fails")
 	return replicagroup.NewCopier(replicagroup.Copy{
 		Period: syncPeriod, Master: c.deps.Master, Fetch: c.fetch, Due: c.deps.Replica,
-		Failed: func(err error) {
+		Report: func(ctx context.Context, err error) {
 			if c.cfg.Authentication {
-				c.deps.Logger.Warn("cannot compare users with the master; keeping the local copy", "error", err)
+				failures.Report(ctx, err)
 			}
 		},
 	})

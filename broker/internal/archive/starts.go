@@ -2,10 +2,12 @@ package archive
 
 import (
 	"context"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -60,12 +62,12 @@ func (s *Store) first(v view, key consumequeue.Key, local int64) int64 {
 }
 
 func (s *Store) followStarts(ctx context.Context) {
-	for failing := false; ; {
+	failures := ratelog.Fault(s.logger, slog.LevelWarn, "cannot read where archived queues start; their minimum offsets are too low until a retry succeeds",
+		"the starts of archived queues are known again")
+	for {
 		err := s.refreshStarts(ctx)
-		if err != nil && !failing && ctx.Err() == nil {
-			s.logger.Warn("cannot read where archived queues start; their minimum offsets are too low until a retry succeeds", "error", err)
-		}
-		if failing = err != nil; failing {
+		failures.Report(ctx, err)
+		if err != nil {
 			lifecycle.Sleep(ctx, refreshPause)
 			s.starts.refreshSoon()
 		}

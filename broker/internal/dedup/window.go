@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -87,7 +88,9 @@ func (w *Window) since() int64 { return w.deps.Now().Add(-w.length).UnixMilli() 
 func (w *Window) Run(ctx context.Context) error {
 	tick := time.NewTicker(followInterval)
 	defer tick.Stop()
-	for failing := false; ; {
+	failures := ratelog.Fault(w.deps.Logger, slog.LevelError, "cannot update the deduplication window; sends fail until the CommitLog is readable",
+		"the deduplication window is current again")
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -97,10 +100,7 @@ func (w *Window) Run(ctx context.Context) error {
 		w.index.expire(w.since())
 		err := w.catchUp()
 		w.mu.Unlock()
-		if err != nil && !failing {
-			w.deps.Logger.Error("cannot update the deduplication window; sends fail until the CommitLog is readable", "error", err)
-		}
-		failing = err != nil
+		failures.Report(ctx, err)
 	}
 }
 

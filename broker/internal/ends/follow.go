@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -24,11 +25,11 @@ func (k *Keeper) Invalidate() {
 }
 
 func (k *Keeper) newCopier() *replicagroup.Copier {
+	failures := ratelog.Consequence(k.deps.Logger, "cannot copy queue ends from the master; as master, this broker could restart the offsets of idle queues",
+		"copying queue ends from the master no longer fails")
 	return replicagroup.NewCopier(replicagroup.Copy{
 		Period: pollInterval, Master: k.deps.Group.Master, Fetch: k.copyFrom, Due: k.mayLack,
-		Failed: func(err error) {
-			k.deps.Logger.Warn("cannot copy queue ends from the master; as master, this broker could restart the offsets of idle queues", "error", err)
-		},
+		Report: func(ctx context.Context, err error) { failures.Report(ctx, err) },
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -89,7 +90,9 @@ func (k *Keeper) Lead(ctx context.Context) error {
 	tick := lifecycle.NewPollTicker(pollInterval)
 	defer tick.Stop()
 	compared := map[string]bool{}
-	for began, failing := time.Now(), false; ; {
+	failures := ratelog.Consequence(k.deps.Logger, "cannot check or repair the ends of queues without retained records; retrying",
+		"the ends of queues are checked again")
+	for began := time.Now(); ; {
 		var err error
 		if k.deps.Replicated {
 			err = k.compareReplicas(ctx, compared)
@@ -97,10 +100,8 @@ func (k *Keeper) Lead(ctx context.Context) error {
 		if !k.deps.Replicated || time.Since(began) >= peerWait {
 			err = errors.Join(err, k.repair(ctx, k.unrecorded(), "consumer offsets"))
 		}
-		if err != nil && !failing && ctx.Err() == nil {
-			k.deps.Logger.Warn("cannot check or repair the ends of queues without retained records; retrying", "error", err)
-		}
-		if failing = err != nil; !failing && !k.deps.Replicated {
+		failures.Report(ctx, err)
+		if err == nil && !k.deps.Replicated {
 			tick.Stop()
 		}
 		select {

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/store"
 )
@@ -91,12 +92,9 @@ func (t *term) runScans(ctx context.Context) {
 	ticker := lifecycle.NewPollTicker(upkeepPeriod)
 	defer ticker.Stop()
 	promoted := time.Now()
-	for expired, failing := promoted, false; ; {
-		err := errors.Join(t.copyForward(ctx), t.declare())
-		if !failing {
-			staged.Warn(ctx, t.Logger, "cannot copy the state of LMQs to the end of the CommitLog; retrying", err)
-		}
-		failing = err != nil
+	failures := ratelog.Consequence(t.Logger, "cannot copy the state of LMQs to the end of the CommitLog; retrying", "the state of LMQs is copied again")
+	for expired := promoted; ; {
+		failures.Report(ctx, errors.Join(t.copyForward(ctx), t.declare()))
 		// As in RocketMQ, consumers get the minimum lifetime to come back after the broker was down.
 		// A new master also waits for the pull consumers that it may not know, because it moves only known ones to offset 0.
 		live := t.live.Load()

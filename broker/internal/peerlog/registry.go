@@ -195,7 +195,7 @@ func (c *Client) forget(ctx context.Context, call remoting.Call[protocol.ForgetM
 	if err := c.save(); err != nil {
 		return nil, protocol.Errorf(protocol.SystemError, "cannot write %s, so broker %d may be remembered after a restart: %v; retry", registryName, id, err)
 	}
-	c.deps.Logger.Warn("an operator removed a member of the replica group; repairs no longer wait for it", "replica", id)
+	c.deps.Logger.Info("an operator removed a member of the replica group; repairs no longer wait for it", "replica", id)
 	return &remoting.Reply{}, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )
@@ -85,18 +86,18 @@ func (k *Keeper) Awaited() string { return *k.awaited.Load() }
 
 // Run detects and fetches missing files until ctx ends.
 func (k *Keeper) Run(ctx context.Context) error {
-	for failing := false; ctx.Err() == nil; lifecycle.Poll(ctx, pollPeriod) {
+	failures := ratelog.Fault(k.deps.Logger, slog.LevelWarn, "cannot save the state of the CommitLog's refill; retrying",
+		"the state of the CommitLog's refill is saved again")
+	fetches := ratelog.Absence(k.deps.Logger, "cannot fetch a CommitLog file that this broker lacks; retrying", "CommitLog files are fetched again")
+	for ; ctx.Err() == nil; lifecycle.Poll(ctx, pollPeriod) {
 		k.survey(ctx)
 		k.report()
-		k.fetch(ctx)
+		k.fetch(ctx, fetches)
 		if ctx.Err() != nil {
 			break
 		}
 		err := errors.Join(k.deps.Store.FinishRefill(), k.members.save(k.deps.Store))
-		if err != nil && !failing {
-			k.deps.Logger.Warn("cannot save the state of the CommitLog's refill; retrying", "error", err)
-		}
-		failing = err != nil
+		failures.Report(ctx, err)
 		k.report()
 	}
 	return nil //nolint:nilerr // a stop is no failure
@@ -164,7 +165,7 @@ func (k *Keeper) report() {
 }
 
 // fetch takes files from the members that have them, newest first, until the log is whole or an attempt fails.
-func (k *Keeper) fetch(ctx context.Context) {
+func (k *Keeper) fetch(ctx context.Context, failures *ratelog.Lasting) {
 	for k.deps.Fetch && ctx.Err() == nil && !time.Now().Before(k.nextFetch) {
 		begin, lacks := k.deps.Store.LacksUnexpired()
 		holders := slices.DeleteFunc(k.members.holders(begin), k.members.silent)
@@ -172,12 +173,12 @@ func (k *Keeper) fetch(ctx context.Context) {
 			return
 		}
 		err := k.deps.Store.Refill(ctx, &source{Topics: k.deps.Topics, peers: k.deps.Peers, addrs: holders})
+		failures.Report(ctx, err)
 		switch k.obstacle = err; {
 		case err == nil:
 			k.backoff = 0
 			k.report()
 		case ctx.Err() == nil:
-			k.deps.Logger.Warn("cannot fetch a CommitLog file that this broker lacks; retrying", "error", err)
 			k.backoff = min(max(2*k.backoff, pollPeriod), retryMax)
 			k.nextFetch = time.Now().Add(k.backoff)
 		}

@@ -162,7 +162,7 @@ func (r *Repairer) giveUp(spot damage.Spot, loss protocol.Loss) error {
 		queues[i] = fmt.Sprintf("%s/%d offsets %d to %d", q.Topic, q.QueueID, q.First, q.Last)
 	}
 	messages := strings.Join(queues, ", ")
-	r.deps.Logger.Error("an operator accepted the loss of damaged messages; consumers skip them", "place", describe(spot), "messages", messages)
+	r.deps.Logger.Warn("an operator accepted the loss of damaged messages; consumers skip them", "place", describe(spot), "messages", messages)
 	r.deps.Record(event.Event{Kind: event.LossAccepted, Replica: event.NoReplica, Reason: describe(spot) + ": " + messages})
 	if err := r.check(spot); err != nil {
 		return err

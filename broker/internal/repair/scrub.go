@@ -3,12 +3,14 @@ package repair
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 )
 
 // DefaultScrubRate covers a terabyte in under four days, which leaves room for ConsumeQueues and restarts within a week.
@@ -96,7 +98,8 @@ func (s *scrubber) pass(ctx context.Context) {
 
 // repeat calls step at the configured rate until it is done, and returns false if ctx ends first.
 func (s *scrubber) repeat(ctx context.Context, step func() (bytes int64, done bool, err error), save func()) bool {
-	for failing := false; ctx.Err() == nil; {
+	failures := ratelog.Fault(s.deps.Logger, slog.LevelWarn, "the scrub cannot proceed; retrying", "the scrub proceeds again")
+	for ctx.Err() == nil {
 		// A full list would drop what the scrub finds. Half of it is left to reads.
 		if len(s.damage.Entries()) >= damage.SpotsMax/2 {
 			lifecycle.Sleep(ctx, stalledPause)
@@ -106,13 +109,11 @@ func (s *scrubber) repeat(ctx context.Context, step func() (bytes int64, done bo
 			s.due = now
 		}
 		bytes, done, err := step()
-		if err != nil && !failing {
-			s.deps.Logger.Warn("the scrub cannot proceed; retrying", "error", err)
-		}
-		switch failing = err != nil; {
+		failures.Report(ctx, err)
+		switch {
 		case done:
 			return true
-		case failing || bytes < 0:
+		case err != nil || bytes < 0:
 			lifecycle.Sleep(ctx, stalledPause)
 			continue
 		}

@@ -37,8 +37,8 @@ type Copy struct {
 	Fetch func(ctx context.Context, master string, adopt Adopt) error
 	// Due reports whether a periodic copy is worth its request. Sync ignores it.
 	Due func() bool
-	// Failed receives the first error of each series of failed periodic copies.
-	Failed func(error)
+	// Report receives the result of each periodic copy. The error is nil also where no copy was due or possible.
+	Report func(context.Context, error)
 }
 
 // Copier runs one Copy. It is safe for concurrent use.
@@ -60,24 +60,21 @@ func NewCopier(c Copy) *Copier {
 func (c *Copier) Run(ctx context.Context) error {
 	tick := lifecycle.NewPollTicker(c.Period)
 	defer tick.Stop()
-	for failing := false; ; {
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-c.soon:
 		case <-tick.C:
 		}
-		if !c.Due() {
-			continue
+		var err error
+		if c.Due() {
+			err = c.Sync(ctx)
 		}
-		err := c.Sync(ctx)
-		if ctx.Err() != nil || errors.Is(err, ErrNoMaster) || errors.Is(err, ErrMasterChanged) || errors.Is(err, ErrPeerBehind) {
-			continue
+		if errors.Is(err, ErrNoMaster) || errors.Is(err, ErrMasterChanged) || errors.Is(err, ErrPeerBehind) {
+			err = nil
 		}
-		if err != nil && !failing {
-			c.Failed(err)
-		}
-		failing = err != nil
+		c.Report(ctx, err)
 	}
 }
 

@@ -33,7 +33,7 @@ func TestFenceWaitsForAChangeAndRefusesTheNext(t *testing.T) {
 	})
 }
 
-func TestRunReportsTheFirstErrorOfEachSeries(t *testing.T) {
+func TestRunReportsOnlyFailuresOfTheCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, second := errors.New("first"), errors.New("second")
 		results := []error{fmt.Errorf("%w: starting", ErrPeerBehind), first, ErrMasterChanged, second, nil, second}
@@ -42,7 +42,11 @@ func TestRunReportsTheFirstErrorOfEachSeries(t *testing.T) {
 		var reported []error
 		c := NewCopier(Copy{
 			Period: time.Second, Master: func() string { return "a" }, Due: func() bool { return true },
-			Failed: func(err error) { reported = append(reported, err) },
+			Report: func(ctx context.Context, err error) {
+				if ctx.Err() == nil {
+					reported = append(reported, err)
+				}
+			},
 			Fetch: func(context.Context, string, Adopt) (err error) {
 				if len(results) == 0 {
 					cancel()
@@ -53,6 +57,6 @@ func TestRunReportsTheFirstErrorOfEachSeries(t *testing.T) {
 			},
 		})
 		require.NoError(t, c.Run(ctx))
-		require.Equal(t, []error{first, second}, reported)
+		require.Equal(t, []error{nil, first, nil, second, nil, second}, reported)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -43,8 +44,11 @@ func (k *Keeper) Lead(ctx context.Context) error {
 	k.leading.Store(true)
 	defer k.leading.Store(false)
 	defer k.replicated.Store(nil)
-	for failing := false; ctx.Err() == nil; {
+	failures := ratelog.Absence(k.Logger, "cannot advance the pauses of ordered topics; retrying",
+		"the pauses of ordered topics advance again")
+	for ctx.Err() == nil {
 		if len(k.state.Load().Pauses) == 0 {
+			failures.Reset()
 			select {
 			case <-k.wake:
 			case <-ctx.Done():
@@ -55,10 +59,7 @@ func (k *Keeper) Lead(ctx context.Context) error {
 		if err == nil {
 			err = k.resume(ctx)
 		}
-		if err != nil && !failing && ctx.Err() == nil {
-			k.Logger.Warn("cannot advance the pauses of ordered topics; retrying", "error", err)
-		}
-		failing = err != nil
+		failures.Report(ctx, err)
 		lifecycle.Sleep(ctx, tick)
 	}
 	return nil

@@ -138,7 +138,7 @@ func (m *term) backUp(ctx context.Context) (err error) {
 		outcome.Error = "the backup is stored, but not its restore point: " + failed.Error()
 	}
 	if ctx.Err() == nil {
-		m.report(pointJob, failed)
+		m.report(ctx, pointJob, failed)
 	}
 	if requested && failed == nil {
 		if err := m.checkArchive(ctx); err != nil {
@@ -199,7 +199,7 @@ func (m *term) deleteStale(ctx context.Context) {
 		err = m.bucket.Delete(ctx, stale[i])
 	}
 	if ctx.Err() == nil {
-		m.report(cleanupJob, err)
+		m.report(ctx, cleanupJob, err)
 	}
 }
 

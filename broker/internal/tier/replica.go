@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -21,15 +22,17 @@ const (
 )
 
 func (t *Tier) newCopier() *replicagroup.Copier {
+	failures := ratelog.Consequence(t.deps.Logger, "cannot compare the archive's catalog with the master's; retrying",
+		"comparing the archive's catalog with the master's no longer fails")
 	return replicagroup.NewCopier(replicagroup.Copy{
 		Period: syncPeriod, Master: t.deps.Broker.Master, Fetch: t.fetch,
 		Due: func() bool {
 			unused := !t.cfg.On() && t.compared.Load() && t.catalog.Load().Through == 0
 			return !unused && t.deps.Broker.Replica()
 		},
-		Failed: func(err error) {
+		Report: func(ctx context.Context, err error) {
 			if t.cfg.On() {
-				t.deps.Logger.Warn("cannot compare the archive's catalog with the master's; retrying", "error", err)
+				failures.Report(ctx, err)
 			}
 		},
 	})

@@ -72,7 +72,7 @@ func (m *term) sweep(ctx context.Context) (freed int64, err error) {
 		err = s.sweepManifests(ctx)
 	}
 	if err == nil && s.refusal == nil {
-		m.report(cleanupJob, nil)
+		m.report(ctx, cleanupJob, nil)
 	}
 	return s.freed, errors.Join(cmp.Or(err, s.refusal), repaired)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/replication"
 	"github.com/quorate/quorate/store"
@@ -49,6 +51,7 @@ type term struct {
 
 	leading    atomic.Bool
 	failures   [jobs]atomic.Pointer[error]
+	logs       [jobs]*ratelog.Lasting
 	wake       [jobs]chan struct{} // ends a job's pause
 	backupTime atomic.Int64
 	pieces     atomic.Int64
@@ -130,6 +133,7 @@ func (t *Tier) newTerm(epoch ha.MasterEpoch) *term {
 	m := &term{Tier: t, epoch: epoch, began: t.deps.Now()}
 	for job := range jobs {
 		m.wake[job] = make(chan struct{}, 1)
+		m.logs[job] = ratelog.Fault(t.deps.Logger, slog.LevelError, "tiered storage failed; retrying", "tiered storage works again")
 	}
 	return m
 }
@@ -162,7 +166,7 @@ func (m *term) repeat(ctx context.Context, job int, first time.Duration, interva
 			return
 		}
 		if !errors.Is(err, replication.ErrFenced) { // a new master starts its jobs before it has its first lease
-			m.report(job, err)
+			m.report(ctx, job, err)
 		}
 		again := corrupt
 		switch corrupt = errors.Is(err, store.ErrCorrupt); {
@@ -215,14 +219,11 @@ func (m *term) pauseAtDamage(ctx context.Context, job int, again bool) {
 	}
 }
 
-func (m *term) report(job int, err error) {
+func (m *term) report(ctx context.Context, job int, err error) {
 	if err == nil {
-		if m.failures[job].Swap(nil) != nil {
-			m.deps.Logger.Info("tiered storage works again", "job", jobNames[job])
-		}
-		return
+		m.failures[job].Store(nil)
+	} else {
+		m.failures[job].Store(&err)
 	}
-	if m.failures[job].Swap(&err) == nil {
-		m.deps.Logger.Error("tiered storage failed; retrying", "job", jobNames[job], "error", err)
-	}
+	m.logs[job].Report(ctx, err, "job", jobNames[job])
 }

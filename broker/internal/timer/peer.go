@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -105,15 +106,14 @@ func (t *Timers) TakeBack(ctx context.Context, addr string) error {
 
 // runPeer polls the master while this broker is a replica with pending timers, or with missing ones that may be.
 func (t *Timers) runPeer(ctx context.Context) {
-	for failing := false; ctx.Err() == nil; lifecycle.Poll(ctx, pollPeriod) {
+	failures := ratelog.Consequence(t.deps.Logger, "cannot sync timer progress with the master; retrying",
+		"timer progress is synced with the master again")
+	for ; ctx.Err() == nil; lifecycle.Poll(ctx, pollPeriod) {
 		_, pending, err := t.index.Head()
 		if low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0); (pending || t.index.Position().Next < low) && t.deps.Replica() {
 			err = t.pollMaster(ctx, t.deps.Master())
 		}
-		if err != nil && !failing && ctx.Err() == nil {
-			t.deps.Logger.Warn("cannot sync timer progress with the master; retrying", "error", err)
-		}
-		failing = err != nil
+		failures.Report(ctx, err)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -55,13 +56,13 @@ func (t *Table) Change(ctx context.Context, name string, edit Edit) (remoting.Cl
 // Lead stores the seeds and re-encrypts passwords with the current key, then waits for ctx to end. Both kinds of user work
 // meanwhile, so a master that cannot write yet just tries again.
 func (t *Table) Lead(ctx context.Context) error {
-	for attempt := 0; ; attempt++ {
+	failures := ratelog.Consequence(t.deps.Logger, "cannot store configured or re-encrypted users yet; retrying", "configured and re-encrypted users are stored")
+	for {
 		var retry <-chan time.Time
-		if err := t.rewrite(ctx); err != nil {
+		err := t.rewrite(ctx)
+		failures.Report(ctx, err)
+		if err != nil {
 			retry = time.After(savePeriod)
-			if attempt%60 == 10 {
-				t.deps.Logger.Warn("cannot store configured or re-encrypted users yet; retrying", "error", err)
-			}
 		}
 		select {
 		case <-ctx.Done():
