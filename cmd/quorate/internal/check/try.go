@@ -87,7 +87,7 @@ func (t *trial) report(outcome cli.Fields, format string, args ...any) error {
 
 // perform runs the steps, deletes what they created and prints the result.
 func (t *trial) perform(ctx context.Context, a *admin.Client, to cli.Target) error {
-	masters, err := a.Masters(ctx, "")
+	masters, err := a.Masters(ctx, "") //nolint:forbidigo // try creates and deletes only on running masters
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func (r tryResource) holders(ctx context.Context, a *admin.Client, masters []str
 
 // remove deletes r wherever it exists, and a consumer group's offsets and retry topics with it.
 func (r tryResource) remove(ctx context.Context, a *admin.Client) error {
-	masters, err := a.Masters(ctx, "") // again, since a failover may have ended the run
+	masters, err := a.Masters(ctx, "") //nolint:forbidigo // try created nothing elsewhere; read again, since a failover may have ended the run
 	if err != nil {
 		return err
 	}
