@@ -59,7 +59,7 @@ func switchover(p page) {
 	p.sees("table[aria-label=Events] tr", "Became master|Joined the SyncStateSet")
 	p.sees("table[aria-label=Events] tr", `(master|SyncStateSet) epoch \d`)
 	require.NotRegexp(p, `(?i)epoch \d`, eval[string](p.tab, `document.body.innerText.replace(/(master|SyncStateSet) epoch/gi, "")`))
-	p.reviewInChinese("ha-standalone", "tr", `主从切换 #\d 计划内切换`)
+	p.reviewInChinese("ha-standalone", "tr", `主从切换 #\d 计划内主从切换`)
 }
 
 func versions(p page) {
