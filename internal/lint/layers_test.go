@@ -184,6 +184,9 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/mirror/") || strings.HasPrefix(s.rel, "internal/clusterconfig/") { // a client, for commands and the console
 		allowed = []string{"admin", "remoting", "protocol", "message"}
 	}
+	if strings.HasPrefix(s.rel, "internal/metachange/") || strings.HasPrefix(s.rel, "internal/resources/") { // clients, for commands and the console
+		allowed = []string{"admin", "remoting", "protocol"}
+	}
 	if strings.HasPrefix(s.rel, "internal/recovery/") || strings.HasPrefix(s.rel, "internal/forget/") { // a client, for commands
 		allowed = []string{"admin", "client", "remoting", "protocol", "message"}
 	}

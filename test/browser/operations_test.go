@@ -191,6 +191,8 @@ func backupAndRetention(p page) {
 	p.click("Route & settings")
 	p.click("Edit")
 	p.fill("Retention in hours", "720")
+	p.click("Save")
+	p.sees("dialog .banner", "^Nothing was changed yet.*the retention of 30d")
 	p.review("topic-retention")
 	p.confirm("Save")
 	p.sees("tr", `\d+ d \(fileReservedTime\) .*reserve.time=720`)

@@ -29,6 +29,7 @@ func (s *server) topicRoutes() {
 	handle(s, "POST /topics", "Create topic", view.CreateTopic)
 	handle(s, "GET /topic-names", "List the names of user topics", view.TopicNames)
 	handle(s, "GET /topics/{topic}", "Describe a topic", view.Topic)
+	handle(s, "GET /topics/{topic}/preview", "Preview the creation or update of a topic", view.PreviewTopic)
 	handle(s, "PUT /topics/{topic}", "Update topic", view.UpdateTopic)
 	handle(s, "DELETE /topics/{topic}", "Delete topic", view.DeleteTopic)
 	handle(s, "GET /topics/{topic}/producers", "List a topic's recent senders", view.Producers)

@@ -3,15 +3,14 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -22,7 +21,7 @@ const (
 )
 
 // ErrExists means that the object to create is already there.
-var ErrExists = errors.New("already exists")
+var ErrExists = metachange.ErrExists
 
 // TopicCreation is the input of CreateTopic.
 type TopicCreation struct {
@@ -55,52 +54,79 @@ type TopicChange struct {
 	}
 }
 
+// TopicPreview is the input of PreviewTopic. It has the fields of a TopicCreation or of a TopicChange.
+type TopicPreview struct {
+	TopicRef
+
+	Create      bool   `query:"create" doc:"Preview a creation with queues, type and cluster, instead of an update"`
+	Queues      int32  `query:"queues" minimum:"1" maximum:"1024" default:"8"`
+	Type        string `query:"type" enum:"NORMAL,FIFO,DELAY,TRANSACTION,PRIORITY,LITE"`
+	Cluster     string `query:"cluster"`
+	Broker      string `query:"broker"`
+	AllBrokers  bool   `query:"allBrokers"`
+	ReadQueues  int32  `query:"readQueues" minimum:"1" maximum:"1024" default:"8"`
+	WriteQueues int32  `query:"writeQueues" minimum:"1" maximum:"1024" default:"8"`
+	Readable    bool   `query:"readable"`
+	Writable    bool   `query:"writable"`
+
+	RetentionHours int64 `query:"retentionHours" minimum:"-1" maximum:"2000000" default:"-1" doc:"Unchanged if absent; 0 for the broker's default"`
+}
+
+// Warnings are the remarks that the commands print for the same change.
+type Warnings struct {
+	Warnings List[string] `json:"warnings"`
+}
+
+func warningsOf[C any](p metachange.Plan[C]) Warnings {
+	return Warnings{slices.Concat(p.Notes, p.Warnings)}
+}
+
+// PreviewTopic says which messages a creation or an update would hide or reorder, and which settings would have no effect.
+func (v *View) PreviewTopic(ctx context.Context, in *TopicPreview) (Warnings, error) {
+	if in.Create {
+		var c TopicCreation
+		c.Body.Name, c.Body.Queues, c.Body.Type, c.Body.Cluster, c.Body.RetentionHours = in.Topic, in.Queues, in.Type, in.Cluster, max(in.RetentionHours, 0)
+		plan, err := v.planCreation(ctx, &c)
+		return warningsOf(plan), err
+	}
+	c := TopicChange{TopicRef: in.TopicRef}
+	c.Body.Broker, c.Body.AllBrokers = in.Broker, in.AllBrokers
+	c.Body.ReadQueues, c.Body.WriteQueues, c.Body.Readable, c.Body.Writable = in.ReadQueues, in.WriteQueues, in.Readable, in.Writable
+	if in.RetentionHours >= 0 {
+		c.Body.RetentionHours = &in.RetentionHours
+	}
+	plan, _, err := v.planUpdate(ctx, &c)
+	return warningsOf(plan), err
+}
+
 // CreateTopic creates a topic on every master that lacks it, so it can be repeated after a partial failure.
 func (v *View) CreateTopic(ctx context.Context, in *TopicCreation) (Done, error) {
-	config, attributes := admin.NewTopic(in.Body.Name), ""
-	config.ReadQueueNums, config.WriteQueueNums = in.Body.Queues, in.Body.Queues
-	if in.Body.Type != "" {
-		attributes = "+" + messageTypeAttribute + "=" + in.Body.Type
-	}
-	if in.Body.RetentionHours > 0 {
-		attributes = strings.TrimPrefix(attributes+","+admin.RetentionChange(in.Body.RetentionHours), ",")
-	}
-	route, err := v.admin.Route(ctx, config.TopicName)
+	route, err := v.admin.Route(ctx, in.Body.Name)
 	if except(err, protocol.TopicNotExist) != nil {
 		return Done{}, err
 	}
-	if err := v.requireSameSettings(ctx, in, route); err != nil {
+	plan, err := v.planCreation(ctx, in)
+	if err != nil {
 		return Done{}, err
 	}
-	created := 0
-	err = v.admin.EachMaster(ctx, in.Body.Cluster, func(addr string) error {
-		if slices.ContainsFunc(route.BrokerDatas, func(b protocol.BrokerData) bool { return admin.Master(b) == addr }) {
-			return nil
-		}
-		created++
-		return v.admin.PutTopic(ctx, addr, config, attributes)
-	})
-	if err != nil || created == 0 {
-		return Done{}, cmp.Or(err, fmt.Errorf("topic %q %w", config.TopicName, ErrExists))
+	if err := plan.Apply(ctx, nil); err != nil {
+		return Done{}, err
 	}
-	return Done{}, v.awaitRoute(ctx, config.TopicName, len(route.BrokerDatas)+created)
+	return Done{}, v.awaitRoute(ctx, in.Body.Name, len(route.BrokerDatas)+len(plan.Changes))
 }
 
-// requireSameSettings distinguishes a repeated creation from a name that is already taken.
-func (v *View) requireSameSettings(ctx context.Context, in *TopicCreation, route protocol.TopicRouteData) error {
-	for _, b := range readers(route.BrokerDatas) {
-		config, err := v.admin.TopicConfig(ctx, b.addr, in.Body.Name)
-		if err != nil {
-			return err
-		}
-		if config.WriteQueueNums != in.Body.Queues || config.Attributes[messageTypeAttribute] != in.Body.Type {
-			return fmt.Errorf("topic %q %w on %s, with another type or number of queues", in.Body.Name, ErrExists, b.name)
-		}
-		if admin.RetentionHours(config.Attributes) != in.Body.RetentionHours {
-			return fmt.Errorf("topic %q %w on %s, with another retention", in.Body.Name, ErrExists, b.name)
-		}
+func (v *View) planCreation(ctx context.Context, in *TopicCreation) (metachange.Plan[protocol.TopicConfig], error) {
+	r := metachange.TopicRequest{
+		Scope: metachange.Scope{Cluster: in.Body.Cluster}, Name: in.Body.Name, Mode: metachange.Complete,
+		Edit: func(t *protocol.TopicConfig) { t.ReadQueueNums, t.WriteQueueNums = in.Body.Queues, in.Body.Queues },
 	}
-	return nil
+	if in.Body.Type != "" {
+		r.Attributes = "+" + metachange.TypeAttribute + "=" + in.Body.Type
+	}
+	if in.Body.RetentionHours > 0 {
+		r.Attributes = metachange.WithAttribute(r.Attributes, admin.RetentionChange(in.Body.RetentionHours))
+	}
+	return metachange.PlanTopic(ctx, v.admin, r)
 }
 
 func (v *View) awaitRoute(ctx context.Context, topic string, brokers int) error {
@@ -118,75 +144,63 @@ func (v *View) awaitRoute(ctx context.Context, topic string, brokers int) error 
 
 // UpdateTopic changes a topic's queue counts, permissions and retention at one replica group, or at all that have the topic.
 func (v *View) UpdateTopic(ctx context.Context, in *TopicChange) (Done, error) {
+	plan, brokerNames, err := v.planUpdate(ctx, in)
+	if err != nil {
+		return Done{}, err
+	}
+	var changed []string
+	err = plan.Apply(ctx, func(c metachange.TopicChange) error {
+		changed = append(changed, cmp.Or(brokerNames[c.Addr], c.Addr))
+		return nil
+	})
+	if err != nil && len(changed) > 0 {
+		err = fmt.Errorf("topic %q was changed only on %s; repeat the change once the other replica groups accept it: %w", in.Topic, strings.Join(changed, ", "), err)
+	}
+	return Done{}, err
+}
+
+// planUpdate also returns the broker names by master. The route omits a stopped replica group, so a change of all of them selects
+// the topic's whole cluster.
+func (v *View) planUpdate(ctx context.Context, in *TopicChange) (p metachange.Plan[protocol.TopicConfig], brokerNames map[string]string, _ error) {
 	if in.Body.WriteQueues > in.Body.ReadQueues {
-		return Done{}, invalidf("with more write queues than read queues, some messages would never be consumed")
+		return p, nil, invalidf("with more write queues than read queues, some messages would never be consumed")
 	}
 	if in.Body.AllBrokers == (in.Body.Broker != "") {
-		return Done{}, invalidf("set either broker or allBrokers")
+		return p, nil, invalidf("set either broker or allBrokers")
 	}
 	route, err := v.admin.Route(ctx, in.Topic)
 	if err != nil {
-		return Done{}, err
+		return p, nil, err
 	}
-	if in.Body.AllBrokers {
-		return Done{}, v.updateTopicEverywhere(ctx, in, route.BrokerDatas)
-	}
-	addr, err := masterOf(route.BrokerDatas, in.Body.Broker)
-	if err != nil {
-		return Done{}, err
-	}
-	return Done{}, v.updateTopicAt(ctx, addr, in)
-}
-
-// updateTopicEverywhere fails unless it has reached every replica group that may have the topic. The route omits a stopped one, so
-// it queries all masters of the topic's cluster instead.
-func (v *View) updateTopicEverywhere(ctx context.Context, in *TopicChange, route []protocol.BrokerData) error {
-	cluster, names := "", map[string]string{}
-	for _, b := range route {
-		names[admin.Master(b)] = b.BrokerName
-		if !slices.ContainsFunc(route, func(other protocol.BrokerData) bool { return other.Cluster != b.Cluster }) {
-			cluster = b.Cluster
-		}
-	}
-	var mu sync.Mutex
-	var changed []string
-	err := v.admin.EachMaster(ctx, cluster, func(addr string) error {
-		if err := v.updateTopicAt(ctx, addr, in); err != nil {
-			return except(err, protocol.TopicNotExist)
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		changed = append(changed, cmp.Or(names[addr], addr))
-		return nil
-	})
-	switch {
-	case len(changed) == 0:
-		return cmp.Or(err, fmt.Errorf("topic %q %w at any master", in.Topic, admin.ErrNotFound))
-	case err != nil:
-		slices.Sort(changed)
-		return fmt.Errorf("topic %q was changed only on %s; repeat the change once the other replica groups accept it: %w", in.Topic, strings.Join(changed, ", "), err)
-	}
-	return nil
-}
-
-func (v *View) updateTopicAt(ctx context.Context, addr string, in *TopicChange) error {
-	config, err := v.admin.TopicConfig(ctx, addr, in.Topic)
-	if err != nil {
-		return err
-	}
-	config.ReadQueueNums, config.WriteQueueNums = in.Body.ReadQueues, in.Body.WriteQueues
-	config.Perm &^= protocol.PermRead | protocol.PermWrite
-	if in.Body.Readable {
-		config.Perm |= protocol.PermRead
-	}
-	if in.Body.Writable {
-		config.Perm |= protocol.PermWrite
-	}
-	attributes := ""
+	r := metachange.TopicRequest{Name: in.Topic, Edit: in.edit}
 	if in.Body.RetentionHours != nil {
-		attributes = admin.RetentionChange(*in.Body.RetentionHours)
+		r.Attributes = admin.RetentionChange(*in.Body.RetentionHours)
 	}
-	return v.admin.PutTopic(ctx, addr, config, attributes)
+	brokerNames = map[string]string{}
+	for _, b := range route.BrokerDatas {
+		brokerNames[admin.Master(b)] = b.BrokerName
+		if !slices.ContainsFunc(route.BrokerDatas, func(other protocol.BrokerData) bool { return other.Cluster != b.Cluster }) {
+			r.Cluster = b.Cluster
+		}
+	}
+	if !in.Body.AllBrokers {
+		if r.Addr, err = masterOf(route.BrokerDatas, in.Body.Broker); err != nil {
+			return p, nil, err
+		}
+	}
+	p, err = metachange.PlanTopic(ctx, v.admin, r)
+	return p, brokerNames, err
+}
+
+func (c *TopicChange) edit(t *protocol.TopicConfig) {
+	t.ReadQueueNums, t.WriteQueueNums = c.Body.ReadQueues, c.Body.WriteQueues
+	t.Perm &^= protocol.PermRead | protocol.PermWrite
+	if c.Body.Readable {
+		t.Perm |= protocol.PermRead
+	}
+	if c.Body.Writable {
+		t.Perm |= protocol.PermWrite
+	}
 }
 
 // DeleteTopic deletes a topic and its messages.

@@ -9,11 +9,12 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
 
-const messageTypeAttribute = "message.type"
+const messageTypeAttribute = metachange.TypeAttribute
 
 // TopicQuery selects topics.
 type TopicQuery struct {

@@ -3,54 +3,28 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
 
-	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/units"
 )
 
 // sizeUnitKey is the annotation of a flag whose value is a size. It holds the bytes that a number without a unit counts.
 const sizeUnitKey = "quorate-size-unit"
 
-var (
-	errSize = errors.New("use a whole number, or one with a unit, such as 512KB or 10MB")
-	// goLiteral matches the integers of Go's syntax that name their base or contain an underscore, and so cannot be meant as octal.
-	goLiteral = regexp.MustCompile(`^[+-]?(0[xXbBoO]|[1-9][\d_]*$)`)
-)
-
-// ParseInteger reads a decimal number, also with leading zeros, and the other forms that configuration files allow. A number in
-// another base must name it, as 0x1f does.
-func ParseInteger(text string) (int64, error) {
-	base := 10
-	if goLiteral.MatchString(text) {
-		base = 0
-	}
-	n, err := strconv.ParseInt(text, base, 64)
-	if errors.Is(err, strconv.ErrSyntax) {
-		if n, ok := javaconf.Integer(text); ok {
-			return n, nil
-		}
-	}
-	return n, err
-}
-
 // parseSize reads a number of units of unitBytes, or a size with its own unit, which it converts to the former.
 func parseSize(text string, unitBytes int64) (int64, error) {
-	n, err := ParseInteger(text)
+	n, err := units.ParseInteger(text)
 	if !errors.Is(err, strconv.ErrSyntax) {
 		return n, err
 	}
-	bytes, ok := javaconf.Size(text)
-	switch {
-	case !ok:
-		return 0, errSize
-	case bytes%unitBytes != 0:
+	bytes, err := units.ParseSize(text)
+	if err == nil && bytes%unitBytes != 0 {
 		return 0, fmt.Errorf("use a multiple of %s", Size(unitBytes))
 	}
-	return bytes / unitBytes, nil
+	return bytes / unitBytes, err
 }
 
 // MarkSize lets an integer flag, which counts units of unitBytes, also take a size such as 10MB.
@@ -75,7 +49,7 @@ func (v parsedValue) Set(text string) error {
 
 // useParsers gives an integer, size or duration flag its parser.
 func useParsers(f *pflag.Flag) {
-	kind, parse := f.Value.Type(), ParseInteger
+	kind, parse := f.Value.Type(), units.ParseInteger
 	if unit := f.Annotations[sizeUnitKey]; unit != nil {
 		unitBytes, _ := strconv.ParseInt(unit[0], 10, 64) // MarkSize wrote it
 		parse = func(text string) (int64, error) { return parseSize(text, unitBytes) }
@@ -87,7 +61,7 @@ func useParsers(f *pflag.Flag) {
 	switch {
 	case kind == "duration":
 		f.Value = parsedValue{f.Value, func(text string) (string, error) {
-			d, err := ParseDuration(text)
+			d, err := units.ParseDuration(text)
 			return d.String(), err
 		}}
 	case !strings.HasPrefix(strings.TrimPrefix(kind, "u"), "int"):

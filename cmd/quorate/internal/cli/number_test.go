@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/quorate/quorate/internal/units"
 )
 
 func parseFlag(name, text string) (string, error) {
@@ -82,7 +84,7 @@ func TestFlagValues(t *testing.T) {
 func TestPaddedIntegersAreDecimal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := rapid.Int64().Draw(t, "n")
-		got, err := ParseInteger(fmt.Sprintf("%0*d", rapid.IntRange(0, 30).Draw(t, "width"), want))
+		got, err := units.ParseInteger(fmt.Sprintf("%0*d", rapid.IntRange(0, 30).Draw(t, "width"), want))
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	})

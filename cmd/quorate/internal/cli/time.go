@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/conf/javaconf"
+	"github.com/quorate/quorate/internal/units"
 )
 
 // PositionSyntax is the help text for what ParsePosition reads.
@@ -27,10 +27,7 @@ const (
 	yearsAheadMax = 100
 )
 
-var (
-	errDuration = errors.New("use numbers with units, such as 500ms, 90s, 1h30m or 2d")
-	errTime     = errors.New("use now, -1h, -2d, 2026-01-02 15:04 or epoch milliseconds")
-)
+var errTime = errors.New("use now, -1h, -2d, 2026-01-02 15:04 or epoch milliseconds")
 
 var (
 	// timeLayouts are the forms in which Quorate and RocketMQ print times. One without a zone is local time. Go reads a fraction
@@ -50,23 +47,6 @@ var (
 	namedZone   = regexp.MustCompile(`:\d\d ([A-Z]{3,5})( \d{4})?$`)
 )
 
-// ParseDuration reads Go's durations, which may begin with a whole number of days, and those of configuration files, such as 5min.
-func ParseDuration(text string) (time.Duration, error) {
-	if d, ok := javaconf.Duration(text); ok {
-		return d, nil
-	}
-	unsigned := strings.TrimLeft(text, "+-")
-	before, rest, found := strings.Cut(unsigned, "d")
-	if days, err := strconv.ParseUint(before, 10, 32); found && err == nil {
-		text = fmt.Sprintf("%s%dh%s", text[:len(text)-len(unsigned)], 24*days, rest)
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return 0, errDuration
-	}
-	return d, nil
-}
-
 // ParseTime reads `now`, milliseconds since the epoch, a duration back (`-1h`, `-2d`), or a date and time.
 func ParseTime(text string) (time.Time, error) { return parseTime(text, time.Now()) }
 
@@ -77,7 +57,7 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	if at, ok := parseDate(text, now); ok { // before numbers: as milliseconds, yyyyMMddHHmmss would be centuries ahead
 		return at, nil
 	}
-	if d, err := ParseDuration(text); err == nil && d <= 0 && text != "0" {
+	if d, err := units.ParseDuration(text); err == nil && d <= 0 && text != "0" {
 		return now.Add(d), nil
 	}
 	ms, err := strconv.ParseInt(text, 10, 64)

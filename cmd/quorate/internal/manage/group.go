@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -46,11 +48,7 @@ func newGroupPut(verb string) *cobra.Command {
 		Example: "  quorate group " + verb + " billing\n  quorate group " + verb + " grpc-billing --retry-max 5\n  quorate group " + verb + " agents --lite chat --exclusive",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				err := change.put(ctx, r, a, verb, args[0])
-				if err == nil && verb == "create" {
-					cli.Warn(cmd, "the retry topic is left to the first consumer, whose first retry may be late", change.createRetryTopic(ctx, a, args[0]))
-				}
-				return err
+				return change.put(ctx, r, a, verb, args[0])
 			})
 		},
 	}
@@ -74,54 +72,21 @@ func (c *groupChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 	if err != nil {
 		return err
 	}
-	if verb == "create" {
-		if err := c.confirmReplacement(ctx, r.Cmd, a, group); err != nil {
-			return err
-		}
-	}
-	return eachHolder(ctx, a, c.cluster, c.broker, protocol.SubscriptionGroupNotExist, func(addr string) (err error) {
-		g := admin.NewGroup(group)
-		if verb == "update" {
-			if g, err = a.GroupConfig(ctx, addr, group); err != nil {
-				return err
-			}
-		}
-		c.apply(r.Cmd, &g)
-		if err := c.lite.check(ctx, r.Cmd, a, addr, g, attributes); err != nil {
-			return err
-		}
-		g.Attributes = attributes
-		if err := a.PutGroup(ctx, addr, g); err != nil {
-			return err
-		}
-		return r.Add(cli.Fields{"group": group, "address": addr}, "%sd group %s at %s", verb, group, addr)
-	})
-}
-
-// confirmReplacement warns if create would change the settings of an existing group, and asks on a terminal.
-func (c *groupChange) confirmReplacement(ctx context.Context, cmd *cobra.Command, a *admin.Client, group string) error {
-	addrs, err := chosen(ctx, a, c.cluster, c.broker)
+	scope, err := scopeOf(ctx, a, c.cluster, c.broker)
 	if err != nil {
 		return err
 	}
-	wanted := admin.NewGroup(group)
-	c.apply(cmd, &wanted)
-	for _, addr := range addrs {
-		// A broker that cannot be read fails the change too, unless the user may only write.
-		if has, err := a.HasGroup(ctx, addr, group); err != nil || !has {
-			continue
-		}
-		if g, err := a.GroupConfig(ctx, addr, group); err == nil && groupFlags(g) != groupFlags(wanted) {
-			return cli.ConfirmOnTerminal(cmd, c.yes, fmt.Sprintf("consumer group %s exists at %s with %s, and create replaces these settings; "+
-				"quorate group update changes only those that you give", group, addr, groupFlags(g)))
-		}
+	plan, err := metachange.PlanGroup(ctx, a, metachange.GroupRequest{
+		Scope: scope, Name: group, Mode: modeOf(verb), Attributes: attributes, Edit: func(g *protocol.SubscriptionGroupConfig) { c.apply(r.Cmd, g) },
+	})
+	if errors.Is(err, metachange.ErrNotLite) {
+		return cli.Explained(cli.Usage(err))
+	} else if err != nil {
+		return err
 	}
-	return nil
-}
-
-func groupFlags(g protocol.SubscriptionGroupConfig) string {
-	return fmt.Sprintf("--enable=%t --from-min=%t --broadcast=%t --orderly=%t --retry-max=%d --retry-queues=%d",
-		g.ConsumeEnable, g.ConsumeFromMinEnable, g.ConsumeBroadcastEnable, g.ConsumeMessageOrderly, g.RetryMaxTimes, g.RetryQueueNums)
+	return applyPlan(ctx, r.Cmd, c.yes, plan, func(change metachange.GroupChange) error {
+		return r.Add(cli.Fields{"group": group, "address": change.Addr}, "%sd group %s at %s", verb, group, change.Addr)
+	})
 }
 
 // apply sets what was given on the command line.

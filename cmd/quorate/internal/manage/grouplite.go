@@ -2,7 +2,6 @@ package manage
 
 import (
 	"context"
-	"maps"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,7 +9,6 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/protocol"
 )
 
 // liteLagRows bounds the lite topics that group lag lists.
@@ -20,8 +18,6 @@ const liteLagRows = 20
 type liteGroupChange struct {
 	parent, attributes  string
 	exclusive, wildcard bool
-
-	warned map[string]bool
 }
 
 func (c *liteGroupChange) addFlags(cmd *cobra.Command) {
@@ -53,51 +49,6 @@ func (c *liteGroupChange) changes(cmd *cobra.Command) (map[string]string, error)
 	set("exclusive", names.LiteModel, map[bool]string{true: names.LiteExclusive, false: names.LiteShared}[c.exclusive])
 	set("wildcard", names.LiteWildcard, cli.Only(c.wildcard, "true"))
 	return changes, err
-}
-
-// check refuses or warns about the attributes that g would have at a broker.
-func (c *liteGroupChange) check(
-	ctx context.Context, cmd *cobra.Command, a *admin.Client, addr string, g protocol.SubscriptionGroupConfig, changes map[string]string,
-) error {
-	after := map[string]string{}
-	maps.Copy(after, g.Attributes)
-	for signed, value := range changes {
-		if after[signed[1:]] = value; signed[0] == '-' {
-			delete(after, signed[1:])
-		}
-	}
-	parent := after[names.LiteBindTopic]
-	if parent == "" && (c.exclusive || c.wildcard) {
-		return cli.Explained(cli.Usagef("--exclusive and --wildcard apply to a lite group; add --lite PARENT"))
-	}
-	if parent == "" {
-		return nil
-	}
-	if _, wildcard := after[names.LiteWildcard]; wildcard && after[names.LiteModel] == names.LiteExclusive {
-		c.warn(cmd, "a wildcard group's clients subscribe to no lite topic, so none is exclusive; use only one of --wildcard and --exclusive")
-	}
-	if !g.ConsumeMessageOrderly {
-		c.warn(cmd, "without --orderly, push consumers may process the messages of a lite topic in parallel")
-	}
-	switch t, err := a.TopicConfig(ctx, addr, parent); {
-	case admin.Is(err, protocol.NoPermission): // the right to change a group does not include that to read topics
-	case err != nil:
-		c.warn(cmd, "the parent topic is missing on a broker; run quorate topic create "+parent+" --type lite")
-	case t.Attributes[messageTypeAttribute] != names.LiteMessageType:
-		c.warn(cmd, "the parent topic has no lite topics, so the group receives nothing; run quorate topic update "+parent+" --type lite")
-	}
-	return nil
-}
-
-// warn prints a text once for all brokers.
-func (c *liteGroupChange) warn(cmd *cobra.Command, text string) {
-	if c.warned == nil {
-		c.warned = map[string]bool{}
-	}
-	if !c.warned[text] {
-		c.warned[text] = true
-		cli.Note(cmd, "warning: %s", text)
-	}
 }
 
 // liteParentOf returns the topic to which a group is bound. It is empty if no master says; the caller's own requests then report why.

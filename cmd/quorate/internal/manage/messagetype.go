@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
@@ -65,7 +66,7 @@ func requireType(ctx context.Context, c *client.Client, topic, kind string) erro
 		if err != nil || fastjson.Unmarshal(body, &config) != nil {
 			continue // a producer may lack the right to read it, and the send reports any other failure
 		}
-		if config.Attributes[messageTypeAttribute] != kind {
+		if config.Attributes[metachange.TypeAttribute] != kind {
 			return fmt.Errorf("topic %s is not of type %s; run quorate topic update %[1]s --type %[2]s", topic, strings.ToLower(kind))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -62,7 +63,7 @@ func newTopicShow() *cobra.Command {
 					}
 					hours := admin.RetentionHours(c.Attributes)
 					kept := effectiveRetention(ctx, cmd, a, admin.Master(b), hours)
-					t.Add(cells(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, permText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), kept)...).
+					t.Add(cells(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, metachange.PermText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), kept)...).
 						With(cli.Fields{"perm_bits": c.Perm, "attribute_map": c.Attributes, "retention": retentionText(hours), "retention_hours": cli.OrNull(hours)})
 				}
 				return t.Print(cmd)
@@ -71,32 +72,17 @@ func newTopicShow() *cobra.Command {
 	}
 }
 
-func permText(perm int32) string {
-	text := ""
-	if perm&protocol.PermRead != 0 {
-		text += "R"
-	}
-	if perm&protocol.PermWrite != 0 {
-		text += "W"
-	}
-	return cli.OrDash(text)
-}
-
 func parsePerm(text string) (int32, error) {
-	switch strings.ToUpper(text) {
-	case "RW", "6":
-		return 6, nil
-	case "R", "4":
-		return 4, nil
-	case "W", "2":
-		return 2, nil
+	perm, err := metachange.ParsePerm(text)
+	if err != nil {
+		return 0, cli.Usagef("invalid permission %q: %w", text, err)
 	}
-	return 0, cli.Usagef("invalid permission %q: use rw, r or w", text)
+	return perm, nil
 }
 
 // topicChange are the flags of create and update.
 type topicChange struct {
-	queues, read, write               int32
+	queues, read, write, permBits     int32
 	perm, cluster, broker, attributes string
 	retention, kind, liteExpiry       string
 	order, yes, static                bool
@@ -109,14 +95,14 @@ func newTopicPut(verb string) *cobra.Command {
 		Example: "  quorate topic " + verb + " orders --queues 16\n  quorate topic " + verb + " orders --retention 30d\n" +
 			"  quorate topic " + verb + " jobs --type priority --queues 4\n  quorate topic " + verb + " chat --type lite --lite-expiry 7d",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if _, err := parsePerm(change.perm); err != nil {
+			if change.permBits, err = parsePerm(change.perm); err != nil {
 				return err
 			}
 			if change.queues < 1 {
 				return cli.Usagef("--queues %d: a topic has at least 1 queue (to stop sends, use --perm r or --write-queues 0)", change.queues)
 			}
 			if cmd.Flags().Changed("retention") {
-				if change.attributes, err = withRetention(change.attributes, change.retention, verb == "create"); err != nil {
+				if change.attributes, err = withRetention(change.attributes, change.retention); err != nil {
 					return err
 				}
 			}
@@ -138,7 +124,7 @@ func newTopicPut(verb string) *cobra.Command {
 	f.StringVar(&change.perm, "perm", "rw", "rw, r or w")
 	f.BoolVar(&change.order, "order", false, "mark the topic as ordered")
 	f.StringVar(&change.attributes, "attributes", "", "+key=value,-key")
-	f.StringVar(&change.kind, "type", "", "message type: "+strings.Join(messageTypes, ", ")+"; a priority topic has one level per queue")
+	f.StringVar(&change.kind, "type", "", "message type: "+strings.Join(metachange.MessageTypes(), ", ")+"; a priority topic has one level per queue")
 	f.StringVar(&change.liteExpiry, "lite-expiry", "", "delete a lite topic this long after its last message, such as 2h or 7d, or never; brokers wait at least minLiteTTl (15m)")
 	f.StringVar(&change.retention, "retention", "", "how long the archive keeps messages, in days or hours (30d, 36h), or default; needs tieredStoreUrl")
 	f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before hiding or reordering messages")
@@ -150,125 +136,38 @@ func newTopicPut(verb string) *cobra.Command {
 }
 
 func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, verb, topic string) error {
-	if verb == "create" {
-		if err := c.requireAbsent(ctx, a, topic); err != nil {
-			return err
+	request := metachange.TopicRequest{Name: topic, Mode: modeOf(verb), Attributes: c.attributes, Edit: func(t *protocol.TopicConfig) { c.apply(r.Cmd, t) }}
+	return c.change(ctx, r.Cmd, a, request, func(change metachange.TopicChange) error {
+		t, hours := change.After, admin.RetentionHours(change.After.Attributes)
+		result := cli.Fields{
+			"topic": topic, "address": change.Addr, "read_queues": t.ReadQueueNums, "write_queues": t.WriteQueueNums, "perm": metachange.PermText(t.Perm), "order": t.Order,
 		}
-		if err := c.inherit(ctx, r.Cmd, a, topic); err != nil {
-			return err
+		_, retains := metachange.ChangedRetention(c.attributes)
+		if verb == "create" {
+			retains = hours > 0 // also if it is inherited
 		}
-	}
-	if err := c.confirm(ctx, r.Cmd, a, topic, verb == "create", func(t *protocol.TopicConfig) error { return c.apply(r.Cmd, t) }); err != nil {
-		return err
-	}
-	hours, retains := changedRetention(c.attributes)
-	var changed []string
-	err := eachHolder(ctx, a, c.cluster, c.broker, protocol.TopicNotExist, func(addr string) (err error) {
-		t := admin.NewTopic(topic)
-		if verb == "update" {
-			if t, err = a.TopicConfig(ctx, addr, topic); err != nil {
-				return err
-			}
-		}
-		if err := c.apply(r.Cmd, &t); err != nil {
-			return err
-		}
-		if err := a.PutTopic(ctx, addr, t, c.attributes); err != nil {
-			return err
-		}
-		changed = append(changed, addr)
-		result := cli.Fields{"topic": topic, "address": addr, "read_queues": t.ReadQueueNums, "write_queues": t.WriteQueueNums, "perm": permText(t.Perm), "order": t.Order}
 		if retains {
 			result["retention_hours"] = cli.OrNull(hours)
 		}
 		return r.Add(result, "%sd topic %s at %s: %d read and %d write queues, %s%s",
-			verb, topic, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm), cli.Only(retains, ", retention "+retentionText(hours)))
+			verb, topic, change.Addr, t.ReadQueueNums, t.WriteQueueNums, metachange.PermText(t.Perm), cli.Only(retains, ", retention "+retentionText(hours)))
 	})
-	if hours > 0 {
-		for _, warning := range a.RetentionWarnings(ctx, changed, hours) {
-			cli.Note(r.Cmd, "warning: %s", warning)
-		}
-	}
-	return err
 }
 
-// confirm warns about what edit would do to the topic's messages, and asks on a terminal. A broker that lacks the topic gets it only
-// if create is set.
-func (c *topicChange) confirm(ctx context.Context, cmd *cobra.Command, a *admin.Client, topic string, create bool, edit func(*protocol.TopicConfig) error) error {
-	addrs, err := chosen(ctx, a, c.cluster, c.broker)
+// change applies a request to the masters that -c and -b select.
+func (c *topicChange) change(ctx context.Context, cmd *cobra.Command, a *admin.Client, r metachange.TopicRequest, done func(metachange.TopicChange) error) (err error) {
+	if r.Scope, err = scopeOf(ctx, a, c.cluster, c.broker); err != nil {
+		return err
+	}
+	plan, err := metachange.PlanTopic(ctx, a, r)
 	if err != nil {
 		return err
 	}
-	var changes []admin.TopicChange
-	for _, addr := range addrs {
-		change := admin.TopicChange{Addr: addr, After: admin.NewTopic(topic)}
-		if !create {
-			if change.Before, err = a.TopicConfig(ctx, addr, topic); admin.Is(err, protocol.NoPermission) {
-				return err
-			} else if err != nil {
-				continue // the change skips that broker, or fails there too and reports it
-			}
-			change.After = change.Before
-		}
-		if err := edit(&change.After); err != nil {
-			return err
-		}
-		change.After.Attributes = c.attributesAfter(change.Before.Attributes)
-		if hours, given := changedRetention(c.attributes); given {
-			change.RetentionHours = &hours
-		}
-		changes = append(changes, change)
-	}
-	warnings, err := a.TopicChangeWarnings(ctx, topic, changes)
-	if err != nil {
-		return err
-	}
-	return cli.ConfirmOnTerminal(cmd, c.yes, warnings...)
-}
-
-// requireAbsent refuses to create over a topic that a broker has: the defaults of create would replace its queues and permission.
-func (c *topicChange) requireAbsent(ctx context.Context, a *admin.Client, topic string) error {
-	addrs, err := chosen(ctx, a, c.cluster, c.broker)
-	if err != nil {
-		return err
-	}
-	for _, addr := range addrs {
-		t, err := a.TopicConfig(ctx, addr, topic)
-		switch {
-		case admin.Is(err, protocol.TopicNotExist), admin.Is(err, protocol.InvalidParameter): // the creation says what is wrong
-		case err != nil:
-			return err
-		case isUnusedRetryTopic(ctx, a, addr, topic): // scripts create it after group create, which may have done so already
-		default:
-			return fmt.Errorf("topic %s exists at %s, with %d read and %d write queues, %s; use `quorate topic update %[1]s`, or -b to create it on another broker",
-				topic, addr, t.ReadQueueNums, t.WriteQueueNums, permText(t.Perm))
-		}
-	}
-	return nil
-}
-
-// inherit gives a new topic the order mark, the lite or priority type and the longest retention that it has on other replica groups,
-// unless flags say otherwise. A group that does not respond passes nothing on.
-func (c *topicChange) inherit(ctx context.Context, cmd *cobra.Command, a *admin.Client, topic string) error {
-	route, _ := a.Route(ctx, topic) // empty for a topic that no group has
-	ordered, hours := false, int64(0)
-	for _, b := range route.BrokerDatas {
-		if t, err := a.TopicConfig(ctx, admin.Master(b), topic); err == nil {
-			ordered, hours = ordered || t.Order, max(hours, admin.RetentionHours(t.Attributes))
-			c.inheritType(t.Attributes)
-		}
-	}
-	if _, given := changedRetention(c.attributes); hours > 0 && !given && !cmd.Flags().Changed("retention") {
-		c.attributes = strings.TrimPrefix(c.attributes+","+admin.RetentionChange(hours), ",")
-	}
-	if ordered && !cmd.Flags().Changed("order") {
-		return cmd.Flags().Set("order", "true")
-	}
-	return nil
+	return applyPlan(ctx, cmd, c.yes, plan, done)
 }
 
 // apply sets what was given on the command line.
-func (c *topicChange) apply(cmd *cobra.Command, t *protocol.TopicConfig) (err error) {
+func (c *topicChange) apply(cmd *cobra.Command, t *protocol.TopicConfig) {
 	given := cmd.Flags().Changed
 	if given("queues") {
 		t.ReadQueueNums, t.WriteQueueNums = c.queues, c.queues
@@ -283,9 +182,8 @@ func (c *topicChange) apply(cmd *cobra.Command, t *protocol.TopicConfig) (err er
 		t.Order = c.order
 	}
 	if given("perm") {
-		t.Perm, err = parsePerm(c.perm)
+		t.Perm = c.permBits
 	}
-	return err
 }
 
 func newTopicDelete() *cobra.Command {
@@ -344,7 +242,7 @@ func newTopicRoute() *cobra.Command {
 							continue
 						}
 						for _, id := range cli.SortedKeys(b.BrokerAddrs) {
-							t.Add(b.BrokerName, b.Cluster, id, b.BrokerAddrs[id], q.ReadQueueNums, q.WriteQueueNums, permText(q.Perm)).With(cli.Fields{"perm_bits": q.Perm})
+							t.Add(b.BrokerName, b.Cluster, id, b.BrokerAddrs[id], q.ReadQueueNums, q.WriteQueueNums, metachange.PermText(q.Perm)).With(cli.Fields{"perm_bits": q.Perm})
 						}
 					}
 				}
@@ -386,21 +284,11 @@ func newTopicPerm() *cobra.Command {
 				return err
 			}
 			return withAdminResults(cmd, func(ctx context.Context, a *admin.Client, r *cli.Results) error {
-				if err := c.confirm(ctx, cmd, a, args[0], false, func(t *protocol.TopicConfig) error { t.Perm = perm; return nil }); err != nil {
-					return err
-				}
-				return eachHolder(ctx, a, c.cluster, c.broker, protocol.TopicNotExist, func(addr string) error {
-					t, err := a.TopicConfig(ctx, addr, args[0])
-					if err != nil {
-						return err
-					}
-					before := permText(t.Perm)
-					t.Perm = perm
-					if err := a.PutTopic(ctx, addr, t, ""); err != nil {
-						return err
-					}
-					return r.Add(cli.Fields{"topic": args[0], "address": addr, "perm": permText(perm), "previous_perm": before},
-						"topic %s at %s: %s, was %s", args[0], addr, permText(perm), before)
+				request := metachange.TopicRequest{Name: args[0], Edit: func(t *protocol.TopicConfig) { t.Perm = perm }}
+				return c.change(ctx, cmd, a, request, func(change metachange.TopicChange) error {
+					before, after := metachange.PermText(change.Before.Perm), metachange.PermText(perm)
+					return r.Add(cli.Fields{"topic": args[0], "address": change.Addr, "perm": after, "previous_perm": before},
+						"topic %s at %s: %s, was %s", args[0], change.Addr, after, before)
 				})
 			})
 		},

@@ -697,6 +697,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/topics/{topic}/preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Preview the creation or update of a topic */
+        get: operations["get-topics-by-topic-preview"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/topics/{topic}/producers": {
         parameters: {
             query?: never;
@@ -2310,6 +2327,9 @@ export interface components {
             text: string;
             topic: string;
         };
+        Warnings: {
+            warnings: string[];
+        };
         WhatIf: {
             master: boolean;
             now: components["schemas"]["Forecast"];
@@ -2742,7 +2762,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["Done"];
+                    "application/json": components["schemas"]["Warnings"];
                 };
             };
             /** @description Error */
@@ -2808,7 +2828,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["Done"];
+                    "application/json": components["schemas"]["Warnings"];
                 };
             };
             /** @description Error */
@@ -4077,6 +4097,51 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Message"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-topics-by-topic-preview": {
+        parameters: {
+            query?: {
+                /** @description Preview a creation with queues, type and cluster, instead of an update */
+                create?: boolean;
+                queues?: number;
+                type?: "NORMAL" | "FIFO" | "DELAY" | "TRANSACTION" | "PRIORITY" | "LITE";
+                cluster?: string;
+                broker?: string;
+                allBrokers?: boolean;
+                readQueues?: number;
+                writeQueues?: number;
+                readable?: boolean;
+                writable?: boolean;
+                /** @description Unchanged if absent; 0 for the broker's default */
+                retentionHours?: number;
+            };
+            header?: never;
+            path: {
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Warnings"];
                 };
             };
             /** @description Error */

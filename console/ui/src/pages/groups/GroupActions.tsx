@@ -46,9 +46,14 @@ function SettingsFields({ settings }: { settings: Settings }) {
 export function CreateGroup() {
   const create = async (field: Fields) => {
     const name = field('name').trim();
-    await change('post', '/groups', {}, { name, liteParent: field('liteParent').trim(), ...settingsOf(field) });
+    const { warnings } = await change(
+      'post',
+      '/groups',
+      {},
+      { name, liteParent: field('liteParent').trim(), ...settingsOf(field) },
+    );
     navigate(links.group(name));
-    return t('Created group {0}.', name);
+    return [t('Created group {0}.', name), ...warnings].join(' ');
   };
   return (
     <Action label="Create group" icon={PlusIcon} look="primary">

@@ -1,7 +1,7 @@
 import { PlusIcon, Trash2Icon } from 'lucide-react';
 import { type ReactNode, useState } from 'react';
 import { navigate } from 'wouter/use-browser-location';
-import { change, type Schemas } from '../../api/client';
+import { apiUrl, change, request, type Schemas } from '../../api/client';
 import { Action, ActionForm } from '../../components/Action';
 import { Checkbox, type Fields, Input, Select } from '../../components/Form';
 import { Banner } from '../../components/Status';
@@ -26,38 +26,62 @@ function RetentionInput({ hours }: { hours?: number }) {
   );
 }
 
+/** Previews a change. `accepted` is false while the change has warnings that the dialog has not shown for these very values. */
+function useWarnings() {
+  const [shown, setShown] = useState<{ url: string; warnings: string[] }>();
+  const accepted = async (topic: string, values: object) => {
+    const url = apiUrl('/topics/{topic}/preview', { topic, ...values });
+    if (shown?.url === url) return true;
+    const { warnings } = await request<Schemas['Warnings']>(url);
+    setShown(warnings.length > 0 ? { url, warnings } : undefined);
+    return warnings.length === 0;
+  };
+  const banner = shown && (
+    <Banner tone="warn" title={t('Nothing was changed yet. Confirm again to accept these warnings.')}>
+      {shown.warnings.map((warning) => (
+        <p key={warning}>{warning}</p>
+      ))}
+    </Banner>
+  );
+  return { accepted, banner };
+}
+
 export function CreateTopic() {
+  return (
+    <Action label="Create topic" icon={PlusIcon} look="primary">
+      <CreateForm />
+    </Action>
+  );
+}
+
+function CreateForm() {
+  const { accepted, banner } = useWarnings();
   const create = async (field: Fields) => {
     const name = field('name').trim();
-    await change(
-      'post',
-      '/topics',
-      {},
-      {
-        name,
-        queues: Number(field('queues')),
-        type: TYPES.find((type) => type === field('type')),
-        cluster: field('cluster').trim(),
-        retentionHours: Number(field('retention')),
-      },
-    );
+    const settings = {
+      queues: Number(field('queues')),
+      type: TYPES.find((type) => type === field('type')),
+      cluster: field('cluster').trim(),
+      retentionHours: Number(field('retention')),
+    };
+    if (!(await accepted(name, { create: true, ...settings }))) return null;
+    await change('post', '/topics', {}, { name, ...settings });
     navigate(links.topic(name));
     return t('Created topic {0}.', name);
   };
   return (
-    <Action label="Create topic" icon={PlusIcon} look="primary">
-      <ActionForm confirm="Create" run={create}>
-        <Input label="Name" name="name" hint="Letters, digits, hyphens and underscores." maxLength={127} required />
-        <div className="fields">
-          <Input label="Queues per replica group" name="queues" defaultValue={8} {...QUEUE_COUNT} />
-          <Select label="Type" name="type" values={TYPES} defaultValue="NORMAL">
-            <option value="">{t('Untyped')}</option>
-          </Select>
-        </div>
-        <RetentionInput />
-        <Input label="Cluster" name="cluster" placeholder={t('All clusters')} />
-      </ActionForm>
-    </Action>
+    <ActionForm confirm="Create" run={create}>
+      <Input label="Name" name="name" hint="Letters, digits, hyphens and underscores." maxLength={127} required />
+      <div className="fields">
+        <Input label="Queues per replica group" name="queues" defaultValue={8} {...QUEUE_COUNT} />
+        <Select label="Type" name="type" values={TYPES} defaultValue="NORMAL">
+          <option value="">{t('Untyped')}</option>
+        </Select>
+      </div>
+      <RetentionInput />
+      <Input label="Cluster" name="cluster" placeholder={t('All clusters')} />
+      {banner}
+    </ActionForm>
   );
 }
 
@@ -97,20 +121,18 @@ export function EditTopicEverywhere({ topic, routes }: { topic: string; routes: 
 function EditForm({ topic, route, everywhere, children }: EditProps & { everywhere?: boolean; children?: ReactNode }) {
   // Sending a retention can shorten the archive, so it is sent only if the user changed what the dialog opened with.
   const [hours] = useState(route.retentionHours);
-  const save = (field: Fields) =>
-    change(
-      'put',
-      '/topics/{topic}',
-      { topic },
-      {
-        ...(everywhere ? { allBrokers: true } : { broker: route.broker }),
-        readQueues: Number(field('read')),
-        writeQueues: Number(field('write')),
-        readable: !!field('readable'),
-        writable: !!field('writable'),
-        retentionHours: Number(field('retention')) === hours ? undefined : Number(field('retention')),
-      },
-    );
+  const { accepted, banner } = useWarnings();
+  const save = async (field: Fields) => {
+    const settings = {
+      ...(everywhere ? { allBrokers: true } : { broker: route.broker }),
+      readQueues: Number(field('read')),
+      writeQueues: Number(field('write')),
+      readable: !!field('readable'),
+      writable: !!field('writable'),
+      retentionHours: Number(field('retention')) === hours ? undefined : Number(field('retention')),
+    };
+    return (await accepted(topic, settings)) ? change('put', '/topics/{topic}', { topic }, settings) : null;
+  };
   return (
     <ActionForm confirm="Save" run={save}>
       {children}
@@ -124,10 +146,8 @@ function EditForm({ topic, route, everywhere, children }: EditProps & { everywhe
       <Checkbox name="writable" defaultChecked={route.writable}>
         {t('Writable')}
       </Checkbox>
-      <Banner tone="warn" title={t('Consumers cannot read a removed queue')}>
-        {t('Lower the write queues first, and the read queues once their backlog is gone.')}
-      </Banner>
       <RetentionInput hours={hours} />
+      {banner}
     </ActionForm>
   );
 }

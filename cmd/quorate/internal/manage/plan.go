@@ -1,0 +1,37 @@
+package manage
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/metachange"
+)
+
+func modeOf(verb string) metachange.Mode {
+	if verb == "create" {
+		return metachange.Create
+	}
+	return metachange.Update
+}
+
+// scopeOf returns the masters that -c and -b select.
+func scopeOf(ctx context.Context, a *admin.Client, cluster, broker string) (s metachange.Scope, err error) {
+	if s.Cluster = cluster; broker != "" {
+		s.Addr, err = masterOf(ctx, a, broker)
+	}
+	return s, err
+}
+
+// applyPlan prints the plan's remarks, asks on a terminal if it has warnings, and applies it.
+func applyPlan[C any](ctx context.Context, cmd *cobra.Command, yes bool, plan metachange.Plan[C], done func(metachange.Change[C]) error) error {
+	for _, note := range plan.Notes {
+		cli.Note(cmd, "warning: %s", note)
+	}
+	if err := cli.ConfirmOnTerminal(cmd, yes, plan.Warnings...); err != nil {
+		return err
+	}
+	return plan.Apply(ctx, done)
+}
