@@ -262,12 +262,13 @@ gen: test-binary
 	$(UPDATE) docs/request-codes.md $(GO) run ./internal/gen/requestcodes
 	$(UPDATE) docs/cli.md $(TEST_BIN) cli-reference
 	$(UPDATE) docs/configuration.md $(TEST_BIN) config reference
+	$(UPDATE) docs/resources.schema.json $(TEST_BIN) cluster export --schema
 	cd $(PEERS) && $(GO) run ./results/gen
 	$(UPDATE) deploy/helm/quorate/files/alerts.yaml cat deploy/monitoring/alerts.yaml
 
 check-gen: gen
 	cd $(PEERS) && $(GO) test -count=1 ./results
-	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/development/benchmarks.md docs/development/benchmarks.svg deploy/helm/quorate/files
+	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/resources.schema.json docs/development/benchmarks.md docs/development/benchmarks.svg deploy/helm/quorate/files
 
 fix:
 	$(LINT) fmt

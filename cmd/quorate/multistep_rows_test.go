@@ -98,7 +98,7 @@ var multiStep = map[string]func(*scene) task{
 const singleStep = `
 acl check, acl export, acl import, acl rule delete, acl rule ls, acl rule set, acl user create, acl user delete, acl user ls,
 acl user update, admin, backup accept-loss, backup drill, backup ls, backup now, backup restore, backup status, backup verify,
-broker, cli-reference, cluster accept-loss, cluster broker clean, cluster broker config diff, cluster broker config get,
+broker, cli-reference, cluster accept-loss, cluster apply, cluster export, cluster broker clean, cluster broker config diff, cluster broker config get,
 cluster broker config set, cluster broker ls, cluster broker status, cluster config get, cluster config set, cluster config status,
 cluster config unset, cluster controllers add, cluster controllers promote, cluster controllers recover, cluster controllers remove,
 cluster controllers status, cluster events, cluster forget, cluster ha watch, cluster ha whatif, cluster ha why-not-writable,

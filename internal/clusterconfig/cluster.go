@@ -66,7 +66,11 @@ func (c Cluster) read(ctx context.Context) (v view, err error) {
 	if err != nil {
 		return v, err
 	}
-	if v.name, err = c.choose(t.Groups); err != nil {
+	var clusters []string
+	for _, g := range t.Groups {
+		clusters = append(clusters, g.Cluster)
+	}
+	if v.name, err = c.Choose(clusters); err != nil {
 		return v, err
 	}
 	for _, g := range t.Groups {
@@ -118,11 +122,8 @@ func (v *view) addRetired(groups []*admin.ReplicaGroup) {
 	}
 }
 
-func (c Cluster) choose(groups []*admin.ReplicaGroup) (string, error) {
-	var names []string
-	for _, g := range groups {
-		names = append(names, g.Cluster)
-	}
+// Choose returns Name, or else the only cluster. names has the cluster of each replica group.
+func (c Cluster) Choose(names []string) (string, error) {
 	switch names = slices.Compact(slices.Sorted(slices.Values(names))); {
 	case slices.Contains(names, c.Name):
 		return c.Name, nil

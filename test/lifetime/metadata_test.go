@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/resources"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -33,6 +35,7 @@ var _ = registerOnce(func(w *world) []action {
 	w.onUnclean = append(w.onUnclean, func() { maps.DeleteFunc(m.topics, func(_ string, exists bool) bool { return exists }) }, w.ledger.excuseRewinds)
 	return []action{
 		{name: "create a topic", weight: 5, run: func(*rand.Rand) bool { existed := m.topics[churnTopic]; return m.resize(churnQueues) && !existed }},
+		{name: "apply a resource file", weight: 2, run: m.applyFile},
 		{name: "shrink a topic", weight: 1, run: func(r *rand.Rand) bool { return m.resize(1 + r.Int32N(churnQueues-1)) }},
 		{name: "delete a topic", weight: 4, run: m.deleteTopic},
 		{name: "delete a topic at a deposed master", weight: 1, run: m.deleteAtDeposedMaster},
@@ -54,6 +57,24 @@ func (w *world) putTopic(topic string, queues int32) error {
 func (m *metadata) resize(queues int32) bool {
 	err := m.putTopic(churnTopic, queues)
 	m.shrunk = queues < churnQueues || m.shrunk && err != nil
+	return m.topics.record(churnTopic, true, err)
+}
+
+// applyFile creates the topic or restores its queues.
+func (m *metadata) applyFile(*rand.Rand) bool {
+	files, err := resources.Load([]string{"-"}, strings.NewReader(fmt.Sprintf("topics: [{name: %s, queues: %d}]", churnTopic, churnQueues)))
+	require.NoError(m, err)
+	var plan *resources.Plan
+	replan := func(ctx context.Context) (err error) {
+		plan, err = resources.NewPlan(ctx, clusterconfig.Cluster{Admin: m.admin, RPC: m.operator}, files, false)
+		return err
+	}
+	// Without a difference, nothing waits for the replicas, so the result says nothing about them.
+	if m.operate("plan a resource file", replan) != nil || len(plan.Differences) == 0 {
+		return false
+	}
+	err = m.operate("apply a resource file", plan.Apply)
+	m.shrunk = m.shrunk && err != nil
 	return m.topics.record(churnTopic, true, err)
 }
 

@@ -23,6 +23,9 @@ func ReportFailure(cmd *cobra.Command, words []string, err error, errOut io.Writ
 	if errors.Is(err, ErrReported) {
 		return ExitFailed
 	}
+	if errors.Is(err, ErrDiffers) {
+		return ExitDiffers
+	}
 	status := ExitFailed
 	if _, ok := errors.AsType[*usageError](err); ok {
 		status = ExitUsage

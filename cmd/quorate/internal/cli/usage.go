@@ -13,6 +13,8 @@ const (
 	ExitOK     = 0
 	ExitFailed = 1
 	ExitUsage  = 2
+	// ExitDiffers is the result of cluster apply --exit-code if the cluster differs from the files.
+	ExitDiffers = 3
 )
 
 // usageError is wrong use or configuration: exit status 2.
@@ -29,6 +31,9 @@ func Usagef(format string, args ...any) error { return &usageError{fmt.Errorf(fo
 
 // ErrReported is a failure whose text the user has already seen.
 var ErrReported = errors.New("reported")
+
+// ErrDiffers is ErrReported with the exit status ExitDiffers.
+var ErrDiffers = errors.New("differences found")
 
 // flagText says what is wrong with a flag in a user's words: where a number is no number, pflag passes on strconv's.
 func flagText(err error) string {
