@@ -3,6 +3,9 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -95,4 +98,26 @@ func TestFreePortsRefusesAStoreThatCouldNotRestart(t *testing.T) {
 	code, _, stderr := command(t, "standalone", "--free-ports", "--nodes", "3", "--data", t.TempDir())
 	require.Equal(t, cli.ExitUsage, code, stderr)
 	require.Contains(t, stderr, "--controller-port")
+}
+
+func TestStandaloneAppliesResourceFiles(t *testing.T) {
+	t.Parallel()
+	words := []string{
+		"--data", t.TempDir(), "--set", "authenticationEnabled=true", "--set", "authorizationEnabled=true",
+		"--set", `initAuthenticationUser={"username":"root","password":"root-secret"}`,
+	}
+	file := func(text string) string {
+		path := filepath.Join(t.TempDir(), "r.yaml")
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		return path
+	}
+	line, stop := onFreePorts(t, append(words, "--apply", file("topics: [{name: orders, queues: 3}]"))...)
+	require.Regexp(t, `"writeQueueNums": ?3`, succeed(t, "admin", "topicRoute", "-t", "orders", "-n", line.Namesrv))
+	stop()
+	for text, want := range map[string]string{"topics: [{name: orders, queues: 3, perm: r}]": "add --yes", "topic: []": "r.yaml:1: unknown key"} {
+		code, stdout, stderr := command(t, slices.Concat([]string{"standalone", "--free-ports", "--apply", file(text)}, words)...)
+		require.Equal(t, cli.ExitUsage, code, stderr)
+		require.Contains(t, stderr, want)
+		require.Empty(t, stdout)
+	}
 }

@@ -36,6 +36,7 @@ type standaloneFlags struct {
 	nodes                                int
 	memory, freePorts                    bool
 	topics                               []string
+	resources                            resourceFlags
 	tls                                  conf.Values // of all servers
 }
 
@@ -62,6 +63,7 @@ func (f *standaloneFlags) command() *cobra.Command {
 	flags.BoolVar(&f.memory, "memory", false, "store everything in memory")
 	flags.BoolVar(&f.freePorts, "free-ports", false, "pick free ports, also for gRPC, and start no console or metrics, unless a flag or key names their port; for tests")
 	flags.StringSliceVar(&f.topics, "topic", nil, "create this topic at the start, unless it exists; repeatable")
+	f.resources.add(cmd)
 	return cmd
 }
 
@@ -92,8 +94,14 @@ func (f *standaloneFlags) run(cmd *cobra.Command) error {
 	if err := f.sameKind(); err != nil {
 		return err
 	}
+	if err := f.resources.load(cmd); err != nil {
+		return err
+	}
 	page := localConsole{port: f.consolePort, explicit: cmd.Flags().Changed("console-port")}
 	err = serve(cmd, cfg, func(n *embed.Node) error {
+		if err := f.resources.apply(cmd, n, b, f.tls); err != nil {
+			return err
+		}
 		url, err := page.start(cmd.Context(), n, f.tls, cfg.Logger)
 		if err != nil {
 			return err
