@@ -59,8 +59,9 @@ type manifest struct {
 }
 
 type container struct {
-	Image string
-	Env   []struct {
+	Image   string
+	Command []string
+	Env     []struct {
 		Name      string
 		ValueFrom struct{ SecretKeyRef struct{ Name, Key string } }
 	}
@@ -228,4 +229,21 @@ func TestHelmPublishesTheProxy(t *testing.T) {
 	require.Contains(t, strings.Fields(objects["ConfigMap/mq-proxy"].Data["proxy.conf"]), "remotingAccessAddr=mq.test")
 	requireRefused(t, "nodePorts.remoting", "--set", "proxy.service.type=NodePort,proxy.remotingAccessAddr=node.test")
 	requireRefused(t, "needs proxy.service.type", "--set", "proxy.service.nodePorts.grpc=30081")
+}
+
+func TestHelmAppliesResources(t *testing.T) {
+	t.Parallel()
+	require.NotContains(t, render(t), "Job/mq-apply")
+	require.NotContains(t, render(t, "--set", "apply=null"), "Job/mq-apply", "helm upgrade --reuse-values")
+
+	objects := render(t, "--set-json", `apply.resources={"quotas":[{"resource":"Topic:a","send-bytes":10485760}]}`, "--set", "apply.passwordsSecret=users")
+	require.Contains(t, objects["ConfigMap/mq-apply"].Data["resources.yaml"], "send-bytes: 10485760")
+	job := objects["Job/mq-apply"]
+	require.Equal(t, "1", job.Metadata.Annotations["helm.sh/hook-weight"])
+	require.Contains(t, fmt.Sprint(job.Spec.Template.Spec.Containers[0].VolumeMounts), "{passwords /etc/quorate-passwords}")
+	require.NotContains(t, job.Spec.Template.Spec.Containers[0].Command, "--yes")
+
+	objects = render(t, "--set-literal", "apply.resources=topics: [{name: a}]", "--set", "apply.confirm=true")
+	require.Equal(t, "topics: [{name: a}]", objects["ConfigMap/mq-apply"].Data["resources.yaml"])
+	require.Contains(t, objects["Job/mq-apply"].Spec.Template.Spec.Containers[0].Command, "--yes")
 }

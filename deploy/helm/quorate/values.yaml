@@ -164,6 +164,15 @@ console:
   resources:
     requests: { cpu: 100m, memory: 128Mi }
 
+# Topics, consumer groups, users, quotas and cluster settings, which a Job applies after each installation, upgrade and rollback.
+apply:
+  # The content of a file for `quorate cluster apply`, such as {topics: [{name: orders, queues: 16}]}.
+  resources: null
+  # A Secret with users' passwords. An entry names one of its keys as `password-file: /etc/quorate-passwords/KEY`.
+  passwordsSecret: ""
+  # Also make changes that hide, delete or reorder messages, stop clients or remove rights. Otherwise they fail the release.
+  confirm: false
+
 # The Jobs that check a release and replace its pods, and the pod of `helm test`.
 hooks:
   # Overrides controller.imageTag and image.tag. Set it if those are older than this chart.

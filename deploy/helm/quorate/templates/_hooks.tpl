@@ -2,7 +2,7 @@
 before-hook-creation,hook-succeeded
 {{- end }}
 
-{{/* A hook's Job, up to its containers. Takes job (the end of its name), events, and what quorate.podSpec takes. */}}
+{{/* A hook's Job, up to its containers. Takes job (the end of its name), events, optionally weight, and what quorate.podSpec takes. */}}
 {{- define "quorate.hookJob" -}}
 apiVersion: batch/v1
 kind: Job
@@ -11,6 +11,9 @@ metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
   annotations:
     helm.sh/hook: {{ .events }}
+    {{- with .weight }}
+    helm.sh/hook-weight: {{ quote . }}
+    {{- end }}
     helm.sh/hook-delete-policy: {{ include "quorate.hookDeletion" . }}
     helm.sh/hook-output-log-policy: hook-failed
 spec:
