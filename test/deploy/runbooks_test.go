@@ -47,6 +47,7 @@ func (r runbooks) requireStored(bodies ...string) {
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	r := startRunbooks(t)
+	r.keepResourcesInFiles()
 	r.findAndSkipMessages()
 	r.resendDeadLetters()
 	require.Contains(t, r.run("maintenance.md", "Switch the master"), "is drained")
@@ -54,6 +55,16 @@ func TestRunbooks(t *testing.T) {
 	r.loseControllers()
 	r.loseDisks()
 	r.acceptLoss()
+}
+
+func (r runbooks) keepResourcesInFiles() {
+	require.Contains(r.t, r.run("resources.md", "Manage resources in files"), "applied 4 difference(s)")
+	require.Contains(r.t, r.run("resources.md", "Find drift"), "no differences")
+	r.admin.until("QUORATE_ACCESS_KEY=shipping QUORATE_SECRET_KEY=$(cat shipping.password) quorate msg send parcels first --message-group a")
+	r.admin.sh("quorate topic update orders --queues 9; quorate topic create stray")
+	drift := r.admin.sh("quorate cluster apply resources --exit-code --unlisted || echo exit code $?")
+	require.Regexp(r.t, `(?s)update topic orders\s+queues: 9 -> 8.*unlisted topic stray.*exit code 3`, drift)
+	r.admin.sh("quorate cluster apply resources")
 }
 
 func (r runbooks) findAndSkipMessages() {
