@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/replication"
 )
 
@@ -19,6 +21,7 @@ func (k *Keeper) act(ctx context.Context) error {
 		k.handOver(context.WithoutCancel(ctx))
 		stop()
 	}()
+	failures := ratelog.Fault(k.deps.Logger, slog.LevelError, "cannot switch to the assigned role", "broker has switched to the assigned role")
 	kick(k.turn) // the role that registration gave
 	for {
 		select {
@@ -31,8 +34,10 @@ func (k *Keeper) act(ctx context.Context) error {
 		k.mu.Lock()
 		k.notTaken, k.promotion = err, promotion{}
 		k.mu.Unlock()
+		if next != nil || err != nil { // otherwise it waits for an election
+			failures.Report(ctx, err)
+		}
 		if err != nil {
-			k.deps.Logger.Error("cannot switch to the assigned role", "error", err)
 			time.AfterFunc(time.Second, func() { kick(k.turn) })
 		}
 		if stop = next; stop == nil {

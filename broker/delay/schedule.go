@@ -202,13 +202,12 @@ func (s *Schedule) run(ctx context.Context, unrecalled map[int]bool) error {
 	started := s.startLevels(ctx, &wg, 0, unrecalled)
 	tick := time.NewTicker(s.cfg.FlushInterval)
 	defer tick.Stop()
+	failures := ratelog.Fault(s.deps.Logger, slog.LevelError, "cannot persist delay offsets", "delay offsets are persisted again")
 	for {
 		select {
 		case <-tick.C:
 			started = s.startLevels(ctx, &wg, started, nil) // dispatch may have added a queue since
-			if err := s.persist(ctx); err != nil && ctx.Err() == nil {
-				s.deps.Logger.Error("cannot persist delay offsets", "error", err)
-			}
+			failures.Report(ctx, s.persist(ctx))
 		case <-ctx.Done():
 			wg.Wait()
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFlushTimeout)

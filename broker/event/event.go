@@ -16,6 +16,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -211,14 +212,13 @@ func (l *Log) Around(at time.Time, before, after time.Duration, limit int) (foun
 func (l *Log) Run(ctx context.Context) error {
 	tick := time.NewTicker(persistEvery)
 	defer tick.Stop()
+	failures := ratelog.Fault(l.logger, slog.LevelWarn, "cannot persist the event history", "the event history is persisted again")
 	for {
 		select {
 		case <-ctx.Done():
 			return l.persist()
 		case <-tick.C:
-			if err := l.persist(); err != nil { // tried again with the next one; a full disk must not end the broker
-				l.logger.Warn("cannot persist the event history", "error", err)
-			}
+			failures.Report(ctx, l.persist()) // tried again with the next one; a full disk must not end the broker
 		}
 	}
 }

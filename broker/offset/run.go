@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/quorate/quorate/internal/ratelog"
 )
 
 // Run writes the table every so often, and once more when ctx ends. A write that fails is tried again at the next time: the
@@ -11,14 +13,13 @@ import (
 func (t *Table) Run(ctx context.Context, every time.Duration, logger *slog.Logger) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
+	failures := ratelog.Fault(logger, slog.LevelError, "cannot persist consumer offsets; will retry", "consumer offsets are persisted again")
 	for {
 		select {
 		case <-ctx.Done():
 			return t.Persist()
 		case <-tick.C:
-			if err := t.Persist(); err != nil {
-				logger.Error("cannot persist consumer offsets; will retry", "error", err)
-			}
+			failures.Report(ctx, t.Persist())
 		}
 	}
 }

@@ -34,7 +34,8 @@ type Lasting struct {
 	causes   []string  // logged since reminded
 }
 
-// Absence is the failure to reach a peer. It is information at first, and a warning once it has lasted 30 s.
+// Absence is the failure to reach a peer. It is information at first, and a warning once it has lasted 30 s. failed and ended are the
+// messages; ended may be empty if the owner reports only failures, and calls Reset.
 func Absence(logger *slog.Logger, failed, ended string) *Lasting {
 	return &Lasting{logger: logger, failed: failed, ended: ended, early: slog.LevelInfo, level: slog.LevelWarn, grace: grace}
 }

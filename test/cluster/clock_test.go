@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -51,7 +50,7 @@ func TestMasterWithAWrongClockFiresNothingAndIsReported(t *testing.T) {
 		awaitOnlyProblem(t, rig, g.Addr(0), "48h0m0s ahead")
 		_, metrics := g.Nodes[0].Get("/metrics")
 		require.Regexp(t, `rmq_broker_condition\{[^}]*condition="clock-skew"[^}]*\} 1`, metrics)
-		require.Contains(t, g.Nodes[0].Log(), event.ConditionBegan)
+		require.Contains(t, g.Nodes[0].Log(), `msg="broker is unhealthy" component=broker condition=clock-skew`)
 		time.Sleep(time.Minute) // all but one are overdue
 		require.Empty(t, g.Bodies(0, "Later"))
 

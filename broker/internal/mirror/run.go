@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/staged"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -28,6 +30,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { k.runCount(ctx) })
+	failures := ratelog.Fault(k.Logger, slog.LevelError, "cannot read the state of the mirror; retrying", "the state of the mirror is readable again")
 	for seen := int64(0); ctx.Err() == nil; {
 		arrived := k.Store.QueueArrived(names.Mirror, 0)
 		if err := arrived.Wait(ctx, seen+1); err != nil { // truncated
@@ -36,8 +39,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 			continue
 		}
 		seen = arrived.Load()
-		if err := k.follow(); err != nil {
-			k.Logger.Error("cannot read the state of the mirror; retrying", "error", err)
+		err := k.follow()
+		failures.Report(ctx, err)
+		if err != nil {
 			seen = 0
 			lifecycle.Sleep(ctx, leadPeriod)
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"math"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
@@ -52,12 +54,11 @@ func (t *Tier) load() error {
 
 // replay applies the records as they are confirmed, until ctx ends.
 func (t *Tier) replay(ctx context.Context) error {
+	failures := ratelog.Fault(t.deps.Logger, slog.LevelError, "cannot update the archive's catalog; retrying", "the archive's catalog is current again")
 	for log := t.deps.Store; ctx.Err() == nil; {
 		_, seen := log.QueueBounds(Topic, 0)
 		err := t.CatchUp()
-		if err != nil {
-			t.deps.Logger.Error("cannot update the archive's catalog; retrying", "error", err)
-		}
+		failures.Report(ctx, err)
 		if err != nil || log.QueueArrived(Topic, 0).Wait(ctx, seen+1) != nil { // a truncation ends the wait too
 			lifecycle.Sleep(ctx, retryPause)
 		}
