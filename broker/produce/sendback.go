@@ -3,6 +3,7 @@ package produce
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -97,9 +98,7 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	// A flush or a replica that did not answer in time is no success: the consumer keeps the message then, and gives it back
 	// once more.
 	if code := CodeOf(result.Err); code != protocol.Success {
-		if result.Err.Stage != write.Authority { // every switchover refuses some
-			h.deps.Logger.Warn("cannot store message for consumer retry", "consumer_group", r.Group, "offset", r.Offset, "error", result.Err)
-		}
+		h.deps.Logger.Log(ctx, levelOf(result.Err), "cannot store message for consumer retry", "consumer_group", r.Group, "offset", r.Offset, "error", result.Err)
 		return nil, protocol.Errorf(code, "%s", result.Err.Error())
 	}
 	h.deps.Meter.SentBack([]byte(r.Group), record.Topic)
@@ -160,4 +159,12 @@ func unitSub(unit bool) int32 {
 		return unitSubFlag
 	}
 	return 0
+}
+
+// levelOf is the log level of a failed write. Every switchover refuses some for lack of authority.
+func levelOf(err *write.Error) slog.Level {
+	if err.Stage == write.Authority {
+		return slog.LevelInfo
+	}
+	return slog.LevelWarn
 }
