@@ -98,7 +98,7 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	// A flush or a replica that did not answer in time is no success: the consumer keeps the message then, and gives it back
 	// once more.
 	if code := CodeOf(result.Err); code != protocol.Success {
-		h.deps.Logger.Log(ctx, levelOf(result.Err), "cannot store message for consumer retry", "consumer_group", r.Group, "offset", r.Offset, "error", result.Err)
+		h.deps.Logger.Log(ctx, logLevelOf(result.Err), "cannot store message for consumer retry", "consumer_group", r.Group, "offset", r.Offset, "error", result.Err)
 		return nil, protocol.Errorf(code, "%s", result.Err.Error())
 	}
 	h.deps.Meter.SentBack([]byte(r.Group), record.Topic)
@@ -161,8 +161,8 @@ func unitSub(unit bool) int32 {
 	return 0
 }
 
-// levelOf is the log level of a failed write. Every switchover refuses some for lack of authority.
-func levelOf(err *write.Error) slog.Level {
+// logLevelOf is the log level of a failed write. Every switchover refuses some for lack of authority.
+func logLevelOf(err *write.Error) slog.Level {
 	if err.Stage == write.Authority {
 		return slog.LevelInfo
 	}
