@@ -136,7 +136,7 @@ func describeBackup(r tiered.Report) []string {
 	if r.BackupTime == 0 {
 		lines = append(lines, "  backup time  none: the backup is off (tieredStoreBackupIntervalMillis=0), so nothing can be restored")
 	} else {
-		lines = append(lines, "  backup time  "+cli.Millis(r.BackupTime),
+		lines = append(lines, fmt.Sprint("  backup time  ", cli.RFC3339(r.BackupTime)),
 			fmt.Sprintf("  CommitLog    offsets %d to %d", r.LogBegin, r.LogEnd)+cli.Only(r.Objects > 0, fmt.Sprintf(", %d records", r.Records)))
 	}
 	return append(lines, fmt.Sprintf("  archive      %d CommitLog files", r.ArchivedFiles),
