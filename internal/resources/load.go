@@ -81,6 +81,9 @@ func Load(paths []string, stdin io.Reader) (*Files, error) {
 		left -= len(content)
 		p.parseFile(from, content)
 	}
+	if !p.found && len(p.failures) == 0 { // a failed export leaves such a file, which would have no differences
+		return nil, invalid(errors.New("the input is empty; quorate cluster export writes a file to start from"))
+	}
 	return p.result()
 }
 

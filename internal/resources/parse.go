@@ -46,6 +46,8 @@ type parser struct {
 	from     source
 	failures []error
 	work     int
+	// found means that some file has more than comments.
+	found bool
 }
 
 func newParser() *parser { return &parser{files: newFiles()} }
@@ -101,6 +103,7 @@ func (p *parser) parseFile(from source, content []byte) {
 			p.failSyntax(err, content)
 			return
 		}
+		p.found = p.found || !isNull(document.Content[0])
 		for _, pair := range p.mapping(document.Content[0], "the file", sections) {
 			if i := slices.Index(sections, pair.key); i > 0 {
 				p.files.sections[i-1].parse(p, pair.value)

@@ -208,6 +208,8 @@ func TestLoadReadsDirectoriesAndPasswords(t *testing.T) {
 	require.Equal(t, "secret", u.password())
 	require.NotContains(t, fmt.Sprintf("%+v", u), "secret")
 
+	_, err = Load([]string{filepath.Join(dir, "empty.yaml")}, nil)
+	require.ErrorContains(t, err, "the input is empty")
 	_, err = Load([]string{t.TempDir()}, nil)
 	require.ErrorContains(t, err, "has no .yaml or .yml file")
 	_, err = Load([]string{dir, "-"}, strings.NewReader(strings.Repeat("\n", BytesMax)))
