@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -293,8 +294,11 @@ func (s *site) awaitFollowing() {
 			State              string
 			RoundTime, Pending int64
 		}
-		out := run(s.t, "", s.build.binary, "mirror", "status", "--to", s.ns.addr, "-o", "json")
-		if err := json.Unmarshal([]byte(out), &rows); err != nil || len(rows) != 1 || rows[0].State != "following" || rows[0].RoundTime == 0 || rows[0].Pending != 1 {
+		out, err := exec.CommandContext(s.t.Context(), s.build.binary, "mirror", "status", "--to", s.ns.addr, "-o", "json").Output()
+		if exit, failed := errors.AsType[*exec.ExitError](err); failed { // a stored site's last round is long past
+			require.Contains(s.t, string(exit.Stderr), "round")
+		}
+		if err := json.Unmarshal(out, &rows); err != nil || len(rows) != 1 || rows[0].State != "following" || rows[0].RoundTime == 0 || rows[0].Pending != 1 {
 			return errors.Join(fmt.Errorf("the mirror's status is %s", out), err)
 		}
 		return nil
