@@ -178,7 +178,7 @@ func TestWatchRecordsWhenWritesStopAndGoOn(t *testing.T) {
 					return *err
 				}
 				return nil
-			}, func(context.Context) {})
+			}, func() {})
 		}()
 		synctest.Wait()
 		full := errors.New("disk full")
@@ -209,7 +209,7 @@ func TestFormerMasterDoesNotReportThatWritesContinue(t *testing.T) {
 				cancel()
 			}
 			return state
-		}, func(context.Context) {}))
+		}, func() {}))
 		all, _ := l.List(0, 10)
 		require.Len(t, all, 1)
 		require.Equal(t, WritesStopped, all[0].Kind)

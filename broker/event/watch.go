@@ -17,13 +17,13 @@ const watchEvery = time.Second
 
 // Watch records when writes stop and when they go on, until ctx ends. writable says why a send would be refused by the
 // store or the role; look, called each time, lets its owner record what it sees itself.
-func (l *Log) Watch(ctx context.Context, writable func() error, look func(context.Context)) error {
+func (l *Log) Watch(ctx context.Context, writable func() error, look func()) error {
 	tick := lifecycle.NewPollTicker(watchEvery)
 	defer tick.Stop()
 	refusals := ratelog.Absence(l.logger, "broker does not accept writes", "broker accepts writes again")
 	stopped := ""
 	for {
-		look(ctx)
+		look()
 		reason, err := "", writable()
 		if errors.Is(err, ErrReplica) {
 			stopped, err = "", nil

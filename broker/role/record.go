@@ -131,7 +131,7 @@ func (k *Keeper) AskedFor(before, after Asked) {
 }
 
 // Look has the Term look how many copies a send would need, so that a change is recorded without one. It also logs replicas that stay away.
-func (k *Keeper) Look(ctx context.Context) {
+func (k *Keeper) Look() {
 	term := k.mastership()
 	if term == nil {
 		k.missing.Reset()
@@ -142,5 +142,5 @@ func (k *Keeper) Look(ctx context.Context) {
 	if _, why := k.whyMissing(); why != "" {
 		missing = errors.New(why)
 	}
-	k.missing.Report(ctx, missing)
+	k.missing.Report(context.Background(), missing)
 }

@@ -57,7 +57,7 @@ func TestMoreCopiesThanBrokersAreTheReason(t *testing.T) {
 	p := DefaultPolicy()
 	p.InSyncReplicas, p.AutoInSync = 2, true
 	k.Reload(p)
-	k.Look(t.Context())
+	k.Look()
 	required := k.State().Required
 	require.True(t, required.Degraded)
 	require.Equal(t, "inSyncReplicas=2, and 1 in sync: inSyncReplicas=2 exceeds the 1 brokers of the replica group", required.Why)
