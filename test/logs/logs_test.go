@@ -3,6 +3,7 @@ package logs
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -73,6 +74,9 @@ func (s *site) backUp() {
 func TestAnHourWithoutAHost(t *testing.T) {
 	for _, role := range []string{"master", "leader", "follower"} {
 		for _, fault := range []string{"killed", "partitioned"} {
+			if (role == "leader") != (fault == "partitioned") && os.Getenv("QUORATE_CHAOS") != "full" {
+				continue // an hour takes 14 s of CPU, so only make long runs every combination
+			}
 			t.Run(role+" "+fault, func(t *testing.T) {
 				onSite(t, func(t *testing.T, s *site) {
 					for s.Settled() == s.leader() {
