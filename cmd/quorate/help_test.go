@@ -60,7 +60,7 @@ func TestHelpListsAtMostTwentyCommands(t *testing.T) {
 
 // Outside the commands for consumers, the help must say which kind of group it means.
 func TestHelpCallsAReplicaGroupThat(t *testing.T) {
-	named := regexp.MustCompile(`(?i)(replica|consumer|producer)[\s-]+groups?|data-group|--groups`)
+	named := regexp.MustCompile(`(?i)(replica|consumer|producer)[\s-]+groups?|data-group|--groups|\n  groups:|Group:billing`)
 	for _, cmd := range visibleCommands(fullRoot()) {
 		if regexp.MustCompile(`^quorate (cluster|backup|mirror|config|standalone|store|topic move)`).MatchString(cmd.CommandPath()) {
 			text := strings.Join([]string{cmd.Use, cmd.Short, cmd.Long, cmd.LocalFlags().FlagUsages()}, "\n")

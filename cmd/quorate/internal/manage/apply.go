@@ -60,7 +60,7 @@ func newClusterApply() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "apply FILE...", Short: "Create and update topics, consumer groups, users, quotas and settings from YAML files", Args: asUsage(cobra.MinimumNArgs(1)),
 		Long: "Show how the cluster differs from YAML files, and apply the differences. FILE may be a directory, or - for standard input.\n" +
-			"\"quorate cluster export\" writes such a file. Keys have the names and units of the flags of topic, group, acl and quota:\n\n" +
+			"\"quorate cluster export\" writes such a file. Its keys have the names and units of the other commands' flags:\n\n" +
 			"  topics:\n    - {name: orders, queues: 16, retention: 30d}\n  groups:\n    - {name: billing, retry-max: 5}\n" +
 			"  users:\n    - name: billing\n      password-env: BILLING_PASSWORD   # or password-file\n" +
 			"      rules:\n        - {resource: [Topic:orders, Group:billing], actions: Sub}\n" +

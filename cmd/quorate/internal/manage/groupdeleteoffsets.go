@@ -23,7 +23,8 @@ func newGroupDeleteOffsets() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete-offsets GROUP", Short: "Delete a consumer group's offsets on a topic that it no longer consumes", Args: cli.Args(1, "GROUP"),
 		Long: "Delete a consumer group's offsets on a topic that it no longer consumes, with its unacknowledged POP messages and POP retries. " +
-			"No member may subscribe to the topic. If one does later, it starts like a new group.",
+			"No member may subscribe to the topic. If one does later, it starts like a new group. " +
+			"A consumer that uses assign() may stay unnoticed for 30 s after its start, and then commits its offsets again.",
 		Example: "  quorate group delete-offsets billing --topic orders --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if d.topic == "" {
