@@ -137,6 +137,7 @@ func TestApplyChangesNothingUnlessAllIsAccepted(t *testing.T) {
 			{"200", "soon", "r.yaml:33: "},
 			{"fileReservedTime", "fileReservedTim", `did you mean "fileReservedTime"?`},
 			{"[h]", "[k]", `r.yaml:11: topic uneven: cluster DefaultCluster has no replica group "k"`},
+			{"order: true", "type: mixed", "set enableMixedMessageType=true"},
 			{"name: orders", "name: S", "it is a static topic"},
 			{"name: orders", "name: g", "brokers manage this topic"},
 			{"users:\n", "users:\n  - name: new\n", "it needs a password"},

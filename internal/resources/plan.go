@@ -79,7 +79,7 @@ func NewPlan(ctx context.Context, c clusterconfig.Cluster, files *Files, listOth
 // Missed returns an admin.ErrIncomplete that names each replica group that could not be read or changed, or nil.
 func (p *Plan) Missed() error {
 	if err := p.incomplete(); err != nil {
-		return fmt.Errorf("%w\n%w: repeat the command to finish", err, admin.ErrIncomplete)
+		return fmt.Errorf("%w\n%w: once the cause is removed, repeat the command to finish", err, admin.ErrIncomplete)
 	}
 	return nil
 }

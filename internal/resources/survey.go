@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/clusterconfig"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -110,7 +111,10 @@ func (k kind[T]) readAll(ctx context.Context, s *survey, optional bool) (map[str
 		switch {
 		case optional && admin.Is(err, protocol.RequestCodeNotSupported):
 			err = nil
-		case admin.Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported):
+		case optional && errors.Is(err, errNoUsers):
+			operation.Warnf(ctx, "the users of %s are left out: %v", m.name, err)
+			err = nil
+		case admin.Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported), errors.Is(err, errNoUsers):
 			refused = fmt.Errorf("cannot read the %s of %s: %w", k.section, m.name, err)
 		case err == nil:
 			stored[m.name] = table

@@ -31,6 +31,8 @@ const (
 	untyped = "unspecified"
 	// noPerm is a topic that is neither readable nor writable, as the console can set it.
 	noPerm = "none"
+	// mixedKey is the broker's key that allows the type mixed.
+	mixedKey = "enableMixedMessageType"
 )
 
 var nameExpression = regexp.MustCompile(namePattern)
@@ -186,6 +188,9 @@ func reviewTopic(ctx context.Context, p *Plan, e entry[topic], changes []metacha
 		return invalid(errors.New("brokers manage this topic themselves; remove the entry"))
 	}
 	for _, c := range changes {
+		if typeOf(c.After) == "mixed" && typeOf(c.Before) != "mixed" && !p.allowsMixed(ctx, c.Addr) {
+			return invalid(fmt.Errorf("the broker at %s refuses the type mixed; set %s=true", c.Addr, mixedKey))
+		}
 		if c.Before.TopicName != "" {
 			p.addRisks("topic "+e.name, topicRisks(c.Before, c.After)...)
 		}
@@ -200,6 +205,15 @@ func reviewTopic(ctx context.Context, p *Plan, e entry[topic], changes []metacha
 	warnings, err := metachange.TopicWarnings(ctx, p.Admin, changes)
 	p.Risks = append(p.Risks, warnings...)
 	return err
+}
+
+// allowsMixed is true if the broker's configuration cannot be read. The broker then decides.
+func (p *Plan) allowsMixed(ctx context.Context, addr string) bool {
+	if s, set := p.files.settings[mixedKey]; set {
+		return !strings.EqualFold(s.value, "false")
+	}
+	text, err := p.Admin.BrokerConfig(ctx, addr)
+	return err != nil || admin.ParseConfig(text)[mixedKey] != "false"
 }
 
 // topicRisks are those that need no warning in a command, where the flag states the intention. In a file, a missing line can cause them.

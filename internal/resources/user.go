@@ -18,6 +18,9 @@ import (
 // passwordFileBytesMax leaves room for a password in UTF-16.
 const passwordFileBytesMax = 4096
 
+// errNoUsers is the failure of RocketMQ's requests for users while it has no store for them, which is its default.
+var errNoUsers = errors.New("the broker cannot list users")
+
 type user struct {
 	name, kind, status        string
 	rules                     []acl.Rule
@@ -102,6 +105,11 @@ func readUsers(ctx context.Context, s *survey, m master) (map[string]user, error
 	hidden := admin.Is(err, protocol.NoPermission)
 	if hidden {
 		accounts, err = accountsWithoutPasswords(ctx, s.Admin, m.addr)
+	}
+	if admin.Is(err, protocol.SystemError) {
+		if _, foreign := s.Admin.WhoAmI(ctx, m.addr); admin.Is(foreign, protocol.RequestCodeNotSupported) {
+			return nil, fmt.Errorf("%w; RocketMQ needs authenticationMetadataProvider and authorizationMetadataProvider for that: %w", errNoUsers, err)
+		}
 	}
 	users := map[string]user{}
 	for name, a := range accounts {
