@@ -128,6 +128,7 @@ func TestApplyChangesNothingUnlessAllIsAccepted(t *testing.T) {
 			{"    queues: 4\n", "", "new messages can overtake unread ones"},
 			{"    order: true\n", "", "without the order mark"},
 			{"    queues: 2\n", "    read-queues: 0\n    write-queues: 0\n", "no longer see 1 stored message(s)"},
+			{"retention: 30d", "type: fifo", "its type changes from unspecified to fifo"},
 			{"retention: 30d", "perm: r", "it will refuse sends"},
 			{"lite-expiry: 2h", "lite-expiry: 1h", "deleted with their messages"},
 			{"retry-max: 5", "enable: false", "its consumers get no more messages"},

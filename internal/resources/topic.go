@@ -228,7 +228,7 @@ func topicRisks(before, after topic) (risks []string) {
 	if before.Order && !after.Order {
 		risks = append(risks, "without the order mark, scaling may reorder its messages")
 	}
-	if from, to := typeOf(before), typeOf(after); from != to && from != untyped {
+	if from, to := typeOf(before), typeOf(after); from != to {
 		risks = append(risks, fmt.Sprintf("its type changes from %s to %s, which can refuse or reorder the messages of running clients", from, to))
 	}
 	if from, to := liteExpiry(before), liteExpiry(after); to > 0 && (from == 0 || to < from) {
