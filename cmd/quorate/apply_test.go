@@ -46,7 +46,7 @@ users:
       - {resource: 'Topic:orders', actions: [Pub, Sub], source-ip: 10.0.0.0/8}
 quotas:
   - resource: Topic:orders
-    send-bytes: 1048576
+    send-bytes: 1MB
 settings:
   fileReservedTime: 200
 `
@@ -143,7 +143,7 @@ func TestApplyChangesNothingUnlessAllIsAccepted(t *testing.T) {
 			{"name: orders", "name: g", "brokers manage this topic"},
 			{"users:\n", "users:\n  - name: new\n", "it needs a password"},
 		} {
-			s.requireResult("cluster apply "+resourceFile(s, "1048576", "5", c[0], c[1]), cli.ExitUsage, c[2])
+			s.requireResult("cluster apply "+resourceFile(s, "1MB", "5", c[0], c[1]), cli.ExitUsage, c[2])
 			require.Equal(s, before, s.must("cluster export"), c[2])
 		}
 	})

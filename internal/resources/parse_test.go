@@ -48,7 +48,7 @@ users:
       - {resource: 'Topic:orders*', actions: All}
 quotas:
   - resource: User:*
-    send-bytes: 10485760
+    send-bytes: 10MB
 settings:
   fileReservedTime: 168
   messageDelayLevel: 1s 5s

@@ -20,7 +20,12 @@ func quotaKind() kind[quota] {
 		if sized {
 			k.schema["type"], parse = []string{"integer", "string"}, units.ParseSize
 		}
-		k.get = func(q quota) string { return strconv.FormatInt(*field(&q), 10) }
+		k.get = func(q quota) string { 
+			if n := *field(&q); sized && n > 0 && n%(1<<20) == 0 {
+				return fmt.Sprintf("%dMB", n>>20)
+			}
+			return strconv.FormatInt(*field(&q), 10)
+		}
 		k.set = func(q *quota, text string) (err error) {
 			if *field(q), err = parse(text); err != nil && !sized {
 				return errors.New("use a whole number")
