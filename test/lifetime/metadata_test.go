@@ -62,7 +62,7 @@ func (m *metadata) resize(queues int32) bool {
 
 // applyFile creates the topic or restores its queues.
 func (m *metadata) applyFile(*rand.Rand) bool {
-	files, err := resources.Load([]string{"-"}, strings.NewReader(fmt.Sprintf("topics: [{name: %s, queues: %d}]", churnTopic, churnQueues)))
+	files, err := resources.Load([]string{"-"}, strings.NewReader(fmt.Sprintf("topics: [{name: %s, queues: %d, broker: %s}]", churnTopic, churnQueues, m.name)))
 	require.NoError(m, err)
 	var plan *resources.Plan
 	replan := func(ctx context.Context) (err error) {
