@@ -285,7 +285,11 @@ func (e *endpoint) replyFor(err error) *Reply {
 			return r
 		}
 	}
-	if !errors.Is(err, context.Canceled) {
+	switch {
+	case errors.Is(err, context.Canceled):
+	case errors.Is(err, ErrPeerClosed): // such as a command that was interrupted
+		e.logger.Info("request aborted", "error", err)
+	default:
 		e.logger.Error("request failed", "error", err)
 	}
 	return &Reply{Code: protocol.SystemError, Remark: "internal error"}
