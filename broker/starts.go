@@ -15,9 +15,9 @@ const offsetElsewhereTimeout = 2 * time.Second
 // consumerStarts implements offset.Starts.
 type consumerStarts struct{ *Broker }
 
-func (b consumerStarts) FromTimestamp(group string, connection uint64) bool {
+func (b consumerStarts) FromTimestamp(group string, connection uint64) (set, member bool) {
 	g, clientID := b.clients.SettingsAt(group, connection)
-	return clientID != "" && g.FromWhere == protocol.ConsumeFromTimestamp
+	return g.FromWhere == protocol.ConsumeFromTimestamp, clientID != ""
 }
 
 // OffsetElsewhere queries only queue 0 of each replica group in the topic's route. That queue is as old as the topic is there.

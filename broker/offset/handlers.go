@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/membership"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -147,6 +148,9 @@ func (h *Handlers) update(_ context.Context, c remoting.Call[protocol.UpdateCons
 		if _, end := h.Queues.QueueBounds(r.Topic, r.QueueID); end <= 0 {
 			return nil, protocol.Errorf(protocol.InvalidParameter, "topic %q has no queue %d", r.Topic, r.QueueID)
 		}
+	}
+	if r.CommitOffset == unset && request.FromGoClient(c.Command) { // it commits a queue in which it has no offset yet
+		return &remoting.Reply{}, nil
 	}
 	if r.CommitOffset < 0 {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "commitOffset %d is negative", r.CommitOffset)

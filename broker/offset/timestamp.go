@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -17,13 +19,19 @@ import (
 // get their locks.
 const firstStartAge = 10 * time.Minute
 
+// The wait for a heartbeat and Starts.OffsetElsewhere together stay within the 3 s that a client waits for its offset.
+const (
+	heartbeatWait = 500 * time.Millisecond
+	heartbeatPoll = 5 * time.Millisecond
+)
+
 // firstStartField is the field of a QUERY_CONSUMER_OFFSET response that has that time, in Unix milliseconds.
 const firstStartField = "quorateFirstStart"
 
 // Starts has the facts that decide whether a consumer starts at its own timestamp.
 type Starts interface {
-	// FromTimestamp reports whether a connection is a member of the group that has set CONSUME_FROM_TIMESTAMP.
-	FromTimestamp(group string, connection uint64) bool
+	// FromTimestamp reports whether a connection has set CONSUME_FROM_TIMESTAMP, and whether it is a member of the group at all.
+	FromTimestamp(group string, connection uint64) (set, member bool)
 	// OffsetElsewhere returns the fields of the response of another replica group in which the group has an offset for the topic, if
 	// there is one. It waits for the network.
 	OffsetElsewhere(ctx context.Context, group, topic string) (response protocol.ExtFields, found bool, err error)
@@ -72,7 +80,7 @@ func (h *Handlers) firstStartFields(group, topic string) protocol.ExtFields {
 // is false, which skips nothing.
 func (h *Handlers) startsAtTimestamp(ctx context.Context, c remoting.Call[protocol.QueryConsumerOffsetRequest]) bool {
 	group, topic, queue := c.Header.ConsumerGroup, c.Header.Topic, c.Header.QueueID
-	if h.Starts == nil || !h.searchesByTime(c.Command.Language, topic) || !h.Starts.FromTimestamp(group, c.Conn.ID()) {
+	if h.Starts == nil || !h.searchesByTime(c.Command.Language, topic) || !h.fromTimestamp(ctx, c) {
 		return false
 	}
 	now := h.Table.now()
@@ -97,6 +105,26 @@ func (h *Handlers) startsAtTimestamp(ctx context.Context, c remoting.Call[protoc
 	}
 	stored := h.Queues.StoreTime(topic, queue, 0)
 	return stored > 0 && stored < h.firstStarts.get(group, topic, now)
+}
+
+// fromTimestamp waits briefly for the heartbeat of a Go client. That client sends its first heartbeats to one broker after the other,
+// and already queries the offsets of all brokers when the first one has notified it. Nothing depends on the result in an empty queue.
+func (h *Handlers) fromTimestamp(ctx context.Context, c remoting.Call[protocol.QueryConsumerOffsetRequest]) bool {
+	r := c.Header
+	set, member := h.Starts.FromTimestamp(r.ConsumerGroup, c.Conn.ID())
+	if member || !request.FromGoClient(c.Command) {
+		return set
+	}
+	if _, end := h.Queues.QueueBounds(r.Topic, r.QueueID); end <= 0 || !c.Yield() {
+		return false
+	}
+	defer c.Resume()
+	ctx, cancel := context.WithTimeout(ctx, heartbeatWait)
+	defer cancel()
+	for !member && lifecycle.Sleep(ctx, heartbeatPoll) {
+		set, member = h.Starts.FromTimestamp(r.ConsumerGroup, c.Conn.ID())
+	}
+	return set
 }
 
 // searchesByTime reports whether a client is known to answer QUERY_NOT_FOUND with a search in this queue. In a retry topic it would go

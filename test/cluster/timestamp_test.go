@@ -67,6 +67,19 @@ func TestOnlyAGroupThatIsNewToATopicStartsAtItsTimestamp(t *testing.T) {
 			require.Equal(t, atZero, start(g, "g", "S", 3), "a queue that got its first message after the start")
 		}
 
+		fromGo := func(req protocol.Request) *protocol.Command {
+			cmd := protocol.NewRequest(req, nil)
+			cmd.Language, cmd.Version = protocol.Go, 317
+			response, err := rig.Client.Invoke(t.Context(), a.Addr(0), cmd)
+			require.NoError(t, err)
+			return response
+		}
+		heartbeat := time.AfterFunc(50*time.Millisecond, func() { join(a, "go", protocol.ConsumeFromTimestamp) })
+		defer heartbeat.Stop()
+		require.EqualValues(t, protocol.QueryNotFound, fromGo(&protocol.QueryConsumerOffsetRequest{ConsumerGroup: "go", Topic: "S"}).Code, "its query overtakes its heartbeat")
+		a.OK(fromGo(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "go", Topic: "S", CommitOffset: -1}))
+		require.Equal(t, atTimestamp, start(a, "go", "S", 0), "-1 is no offset")
+
 		join(b, "old", protocol.ConsumeFromTimestamp)
 		a.OK(a.Ask(0, &protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "old", Topic: "S", CommitOffset: 1}, nil))
 		require.Equal(t, atZero, start(b, "old", "S", 0), "an added replica group")
