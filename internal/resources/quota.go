@@ -20,7 +20,7 @@ func quotaKind() kind[quota] {
 		if sized {
 			k.schema["type"], parse = []string{"integer", "string"}, units.ParseSize
 		}
-		k.get = func(q quota) string { 
+		k.get = func(q quota) string {
 			if n := *field(&q); sized && n > 0 && n%(1<<20) == 0 {
 				return fmt.Sprintf("%dMB", n>>20)
 			}
