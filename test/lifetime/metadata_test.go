@@ -31,11 +31,11 @@ var _ = registerOnce(func(w *world) []action {
 	// Consumers cannot read a removed queue, so an audit brings it back.
 	w.onDrain = slices.Insert(w.onDrain, 0, m.restoreQueues)
 	w.onAudit = append(w.onAudit, m.check)
+	w.effect(appliedEffect)
 	// A master that is alone in the SyncStateSet confirms a topic's creation or a rewind, and its store was then the only copy.
 	w.onUnclean = append(w.onUnclean, func() { maps.DeleteFunc(m.topics, func(_ string, exists bool) bool { return exists }) }, w.ledger.excuseRewinds)
 	return []action{
-		{name: "create a topic", weight: 5, run: func(*rand.Rand) bool { existed := m.topics[churnTopic]; return m.resize(churnQueues) && !existed }},
-		{name: "apply a resource file", weight: 2, run: m.applyFile},
+		{name: "create a topic", weight: 5, run: m.create},
 		{name: "shrink a topic", weight: 1, run: func(r *rand.Rand) bool { return m.resize(1 + r.Int32N(churnQueues-1)) }},
 		{name: "delete a topic", weight: 4, run: m.deleteTopic},
 		{name: "delete a topic at a deposed master", weight: 1, run: m.deleteAtDeposedMaster},
@@ -60,8 +60,19 @@ func (m *metadata) resize(queues int32) bool {
 	return m.topics.record(churnTopic, true, err)
 }
 
-// applyFile creates the topic or restores its queues.
-func (m *metadata) applyFile(*rand.Rand) bool {
+const appliedEffect = "apply a resource file"
+
+// create creates the topic or restores its queues, half of the time from a file.
+func (m *metadata) create(r *rand.Rand) bool {
+	existed := m.topics[churnTopic]
+	if r.IntN(2) == 0 && m.applyFile() {
+		m.count(appliedEffect)
+		return !existed
+	}
+	return m.resize(churnQueues) && !existed
+}
+
+func (m *metadata) applyFile() bool {
 	files, err := resources.Load([]string{"-"}, strings.NewReader(fmt.Sprintf("topics: [{name: %s, queues: %d, broker: %s}]", churnTopic, churnQueues, m.name)))
 	require.NoError(m, err)
 	var plan *resources.Plan
