@@ -218,10 +218,12 @@ func TestChartUsesExistingSecrets(t *testing.T) {
 		kubectl create secret generic keys --from-literal 'innerClientAuthenticationCredentials={"accessKey":"brokers","secretKey":"x\\y-secret"}'`, password)
 	const values = "--set " + smallPods + ",antiAffinity=false,namesrv.replicas=1,controller.replicas=1,proxy.replicas=1 " +
 		"--set secure.enabled=true,secure.tlsSecret=issued,secure.adminSecret=root,clusterAuth.existingSecret=key,broker.configSecret=keys " +
-		"--set podSecurityContext.runAsUser=1000680000,podSecurityContext.fsGroup=1000680000"
+		"--set podSecurityContext.runAsUser=1000680000,podSecurityContext.fsGroup=1000680000 " +
+		"--set apply.passwordsSecret=root --set-file apply.resources=resources.yaml"
+	k.sh(`echo '{topics: [{name: orders}], users: [{name: shop, password-file: /etc/quorate-passwords/password, rules: [{resource: Topic:orders, actions: Pub}]}]}' >resources.yaml`)
 	rendered := k.sh("helm template mq " + chart + " --skip-tests " + values)
 	require.Equal(t, rendered, k.sh("helm template mq "+chart+" --skip-tests "+values))
-	k.sh("helm template mq " + chart + " --skip-tests " + values + " | kubectl apply -f -; kubectl wait --for condition=Complete --timeout 4m job/mq-check job/mq-roll")
+	k.sh("helm template mq " + chart + " --skip-tests " + values + " | kubectl apply -f -; kubectl wait --for condition=Complete --timeout 4m job/mq-check job/mq-roll job/mq-apply")
 	k.sh("helm template mq " + chart + " -s templates/test.yaml " + values + " | kubectl apply -f -")
 	k.await("kubectl get pod mq-test | grep -E 'Completed|Error'")
 	require.Contains(t, k.sh("kubectl logs mq-test"), "Everything works. ")
@@ -231,6 +233,7 @@ func TestChartUsesExistingSecrets(t *testing.T) {
 			QUORATE_CLUSTER_KEY_FILE= QUORATE_TLS_CONFIG=/dev/shm/tls quorate $3' sh "$@"`, user, password, command)
 	}
 	as("root", password, "kv set space key value")
+	as("shop", password, "msg send orders first")
 	as("brokers", `x\y-secret`, "acl user ls")
 
 	before := k.servers()

@@ -24,5 +24,15 @@ data:
       containers:
         - name: apply
           {{- include "quorate.container" $self | nindent 10 }}
-          command: {{ concat (list "quorate" "cluster" "apply" "/etc/quorate-resources/resources.yaml" "--cluster" $.Values.clusterName) ($apply.confirm | default false | ternary (list "--yes") list) | toJson }}
+          command:
+            - sh
+            - -c
+            # Exit code 1 means that a replica group was missed, as during a failover, or before the pods run if hooks are not ordered.
+            - for attempt in $(seq 30); do quorate cluster apply "$@"; code=$?; [ $code = 1 ] || break; sleep 5; done; exit $code
+            - sh
+            - /etc/quorate-resources/resources.yaml
+            - --cluster={{ $.Values.clusterName }}
+            {{- if $apply.confirm }}
+            - --yes
+            {{- end }}
 {{- end }}
