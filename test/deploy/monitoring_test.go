@@ -72,6 +72,9 @@ func checkQueriedMetricsExist(t *testing.T, h *host) {
 	for _, name := range regexp.MustCompile(`rmq_(tier|mirror|scrub)_\w+`).FindAllString(unscraped, -1) {
 		labelsOf[name] = []string{"cluster", "node_id"}
 	}
+	// This series exists only while a consumer group has a problem.
+	require.Regexp(t, `"rmq_consumer_group_problem",.*\s+labels\{"consumer_group", name, "kind",`, read(t, repo(t, "broker/metrics/collect.go")))
+	labelsOf["rmq_consumer_group_problem"] = []string{"cluster", "node_id", "consumer_group", "kind"}
 	for _, target := range regexp.MustCompile(`mq\d:\d+`).FindAllString(read(t, repo(t, monitoring+"prometheus.yaml")), -1) {
 		for line := range strings.Lines(h.sh("curl -fsS $1/metrics | grep -v '^#'", target)) {
 			names := identifier.FindAllString(notAName.ReplaceAllString(line, " "), -1)
