@@ -28,7 +28,14 @@ data:
             - sh
             - -c
             # Exit code 1 means that a replica group was missed, as during a failover, or before the pods run if hooks are not ordered.
-            - for attempt in $(seq 30); do quorate cluster apply "$@"; code=$?; [ $code = 1 ] || break; sleep 5; done; exit $code
+            - |
+              attempts=0
+              until quorate cluster apply "$@"; do
+                code=$?
+                attempts=$((attempts + 1))
+                [ $code = 1 ] && [ $attempts -lt 30 ] || exit $code
+                sleep 5
+              done
             - sh
             - /etc/quorate-resources/resources.yaml
             - --cluster={{ $.Values.clusterName }}
