@@ -131,6 +131,7 @@ func TestDeletionBySizeOnTheSmallerDiskCountsAsExpiry(t *testing.T) {
 				g.Stop(1)
 				g.Stop(0)
 				g.Start(0)
+				time.Sleep(time.Millisecond) // fake time passes only after the broker's first check of its disk
 				require.EqualValues(t, protocol.PullOffsetMoved, g.pull(0, "late", c.offset).Code, "after a restart, without the replica")
 			})
 		})
@@ -145,12 +146,17 @@ func TestAMasterThatDeletesFurtherThanEqualMembersKeepsServing(t *testing.T) {
 		g.sendFiles(master, 20)
 		epoch := g.State(master).Epoch
 		g.logs[master].percent.Store(5)
-		for range 2 {
+		// Members allocate and delete their files in pairs, so one that is out of step is level with the master after every other file.
+		further := 0
+		for range 4 {
 			g.sendFiles(master, 1)
 			time.Sleep(2 * time.Second)
-			require.Greater(t, g.begin(master), g.begin((master+1)%3))
+			if g.begin(master) > g.begin((master+1)%3) {
+				further++
+			}
 			g.requireServed(master, "late", 0)
 		}
+		require.GreaterOrEqual(t, further, 2)
 		require.Equal(t, epoch, g.State(master).Epoch, "an election")
 	})
 }
