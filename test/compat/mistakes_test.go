@@ -174,16 +174,20 @@ func TestCommandsNameTheMistakesOfConsumers(t *testing.T) {
 }
 
 // The Go client registers through every proxy that it has a route from.
-func TestAGoClientBehindTwoProxiesIsOneMember(t *testing.T) {
+func TestAGoClientBehindSeveralProxiesIsOneMember(t *testing.T) {
 	t.Parallel()
 	m := &mistakes{sdkRig: startGRPCStandalone(t, nil)}
 	m.must("topic", "create", "A")
-	both := primitive.NewPassthroughResolver([]string{throughProxy(t, m.cluster, nil).nameServer, throughProxy(t, m.cluster, nil).nameServer})
+	// The client asks its addresses in turn for two routes. With two proxies, each route could stay with one, and the client would not move.
+	var proxies []string
+	for range 3 {
+		proxies = append(proxies, throughProxy(t, m.cluster, nil).nameServer)
+	}
 	startConsumer(t, m.cluster, "A", "*", func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		return consumer.ConsumeSuccess, nil
-	}, consumer.WithNsResolver(both), consumer.WithGroupName("roaming"))
+	}, consumer.WithNsResolver(primitive.NewPassthroughResolver(proxies)), consumer.WithGroupName("roaming"))
 	m.await(func(t *assert.CollectT) {
-		require.Equal(t, 2, strings.Count(m.text(t, "admin consumerConnection -g roaming"), "@consumer-"), "one connection per proxy")
+		require.Greater(t, strings.Count(m.text(t, "admin consumerConnection -g roaming"), "@consumer-"), 1, "one connection per proxy that it has used")
 		require.Equal(t, "1", m.listed(t, "members")["roaming"])
 		require.Len(t, m.rows(t, "group members roaming"), 1)
 	})
