@@ -98,7 +98,7 @@ func TestATopicThatWasDeletedByMistakeComesBack(t *testing.T) {
 
 	steps := manualBlocks(t, "Bring back a deleted topic", "sh", 3)
 	local := func(step string) string { return localize(t, step, "/etc/quorate/broker.conf", confOf(g.members[0])) }
-	require.Contains(t, g.sh("", local(steps[0])), before.Format("2006-01-02T15:04:05.000"))
+	require.Contains(t, g.sh("", local(steps[0])), before.Format("2006-01-02 15:04:05.000"))
 	at := strconv.FormatInt(before.UnixMilli(), 10)
 	require.Contains(t, g.sh("", localize(t, local(steps[1]), "-2h", at)), "would send 320 messages")
 	require.Contains(t, g.sh("", localize(t, local(steps[2]), "-2h", at)), "sent 320 messages")
