@@ -67,7 +67,7 @@ const TransactionGroup = "CID_RMQ_SYS_TRANS"
 const systemPrefix = names.SystemGroupPrefix
 
 // NameBytesMax bounds a group name (RocketMQ TopicValidator.validateGroup).
-const NameBytesMax = 255
+const NameBytesMax = names.GroupBytesMax
 
 // readForbidden is the bit of the forbidden table that closes reading (PermName.INDEX_PERM_READ).
 const readForbidden = 1 << 2
@@ -316,17 +316,11 @@ func CheckName(name string) error {
 	if len(name) > NameBytesMax {
 		return fmt.Errorf("group: name has %d bytes, at most %d are allowed", len(name), NameBytesMax)
 	}
-	for i := range len(name) {
-		c := name[i]
-		if c != '%' && c != '|' && c != '_' && c != '-' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') {
-			return fmt.Errorf("group: name %q contains illegal characters, allowing only %%|a-zA-Z0-9_-", name)
-		}
+	if !names.Legal(name) {
+		return fmt.Errorf("group: name %q contains illegal characters, allowing only %%|a-zA-Z0-9_-", name)
 	}
 	return nil
 }
-
-// queuesMax and retriesMax bound the numbers of a group; RocketMQ has no bound, and a mistyped number of queues would fill the disk.
-const queuesMax, retriesMax = 65536, 1 << 20
 
 // Limits that keep one group well within a frame, and one request within memory.
 const (
@@ -343,11 +337,11 @@ func check(c *Config) error {
 	if n := len(c.RetryPolicy) + len(c.Subscriptions); n > rawBytesMax {
 		return fmt.Errorf("group: groupRetryPolicy and subscriptionDataSet have %d bytes, at most %d are allowed", n, rawBytesMax)
 	}
-	if c.RetryQueueNums < 0 || c.RetryQueueNums > queuesMax {
-		return fmt.Errorf("group: retryQueueNums must be from 0 to %d, not %d", queuesMax, c.RetryQueueNums)
+	if c.RetryQueueNums < 0 || c.RetryQueueNums > names.QueuesMax {
+		return fmt.Errorf("group: retryQueueNums must be from 0 to %d, not %d", names.QueuesMax, c.RetryQueueNums)
 	}
-	if c.RetryMaxTimes < -1 || c.RetryMaxTimes > retriesMax {
-		return fmt.Errorf("group: retryMaxTimes must be from -1 to %d, not %d", retriesMax, c.RetryMaxTimes)
+	if c.RetryMaxTimes < -1 || c.RetryMaxTimes > names.RetriesMax {
+		return fmt.Errorf("group: retryMaxTimes must be from -1 to %d, not %d", names.RetriesMax, c.RetryMaxTimes)
 	}
 	return nil
 }

@@ -31,8 +31,8 @@ const (
 
 // Lengths of names in bytes (RocketMQ Validators, HookUtils): topics of users, and retry and dead-letter topics.
 const (
-	NameBytesMax      = 127
-	RetryNameBytesMax = 255
+	NameBytesMax      = names.TopicBytesMax
+	RetryNameBytesMax = names.GroupBytesMax
 )
 
 // Bits of Config.Perm (RocketMQ PermName).
@@ -51,10 +51,8 @@ func CheckName[T ~string | ~[]byte](name T) error {
 	if len(name) > RetryNameBytesMax || len(name) > NameBytesMax && !internal(name) {
 		return fmt.Errorf("topic: name has %d bytes, at most %d are allowed", len(name), NameBytesMax)
 	}
-	for i := range len(name) {
-		if !nameByte(name[i]) {
-			return fmt.Errorf("topic: name %q contains illegal characters, allowing only %%|a-zA-Z0-9_-", string(name))
-		}
+	if !names.Legal(name) {
+		return fmt.Errorf("topic: name %q contains illegal characters, allowing only %%|a-zA-Z0-9_-", string(name))
 	}
 	return nil
 }
@@ -82,10 +80,6 @@ func internal[T ~string | ~[]byte](name T) bool {
 
 func hasPrefix[T ~string | ~[]byte](name T, prefix string) bool {
 	return len(name) >= len(prefix) && string(name[:len(prefix)]) == prefix
-}
-
-func nameByte(c byte) bool {
-	return c == '%' || c == '|' || c == '_' || c == '-' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
 // SendAllowed reports whether clients may send to a topic; those of the broker's own machinery are closed to them.

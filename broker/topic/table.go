@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/tombstone"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
@@ -43,7 +44,7 @@ const (
 )
 
 // QueuesMax bounds the queues of one topic; RocketMQ has no bound, and a mistyped number would fill the disk with files.
-const QueuesMax = 65536
+const QueuesMax = names.QueuesMax
 
 // Files keeps small files under config/ (store.Store).
 type Files interface {

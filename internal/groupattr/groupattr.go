@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,9 +14,7 @@ import (
 )
 
 // valueBytesMax is the longest name of a topic or consumer group.
-const valueBytesMax = 255
-
-var nameExpression = regexp.MustCompile(`^[%|a-zA-Z0-9_-]+$`)
+const valueBytesMax = names.GroupBytesMax
 
 // PriorityFactor is the percentage of pops that follow the priorities of a topic.
 const PriorityFactor = "priority.factor"
@@ -56,7 +53,7 @@ func oneOf(values ...string) func(string) error {
 }
 
 func topicName(value string) error {
-	if len(value) > valueBytesMax || !nameExpression.MatchString(value) {
+	if len(value) > valueBytesMax || !names.Legal(value) {
 		return errors.New("must be the name of a topic")
 	}
 	return nil

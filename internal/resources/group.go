@@ -19,13 +19,13 @@ type group = protocol.SubscriptionGroupConfig
 
 func groupKind() kind[group] {
 	return kind[group]{
-		section: "groups", noun: "group", help: "Consumer groups, as in quorate group create", nameKey: "name", nameSchema: nameSchema(groupNameMax),
+		section: "groups", noun: "group", help: "Consumer groups, as in quorate group create", nameKey: "name", nameSchema: nameSchema(names.GroupBytesMax),
 		keys: groupKeys(), review: reviewGroup, put: putGroups,
 		fresh: func(name string) (group, error) {
 			if admin.IsSystemGroup(name) || names.IsLMQ(name) {
 				return admin.NewGroup(name), errors.New("brokers manage this group themselves; remove the entry")
 			}
-			return admin.NewGroup(name), checkName(name, groupNameMax)
+			return admin.NewGroup(name), checkName(name, names.GroupBytesMax)
 		},
 		finish: func(g *group, _ source) error {
 			if !isLite(*g) && (isExclusive(*g) || isWildcard(*g)) {
@@ -60,16 +60,16 @@ func groupKeys() []key[group] {
 	return []key[group]{
 		boolKey("enable", "The group may consume", func(g *group) *bool { return &g.ConsumeEnable }),
 		boolKey("broadcast", "The group may broadcast", func(g *group) *bool { return &g.ConsumeBroadcastEnable }),
-		numberKey("retry-max", "Retries of gRPC clients before a message becomes a dead letter", -1, retriesMax, func(g *group) *int32 { return &g.RetryMaxTimes }),
-		numberKey("retry-queues", "Queues of the group's retry topic", 0, queuesMax, func(g *group) *int32 { return &g.RetryQueueNums }),
+		numberKey("retry-max", "Retries of gRPC clients before a message becomes a dead letter", -1, names.RetriesMax, func(g *group) *int32 { return &g.RetryMaxTimes }),
+		numberKey("retry-queues", "Queues of the group's retry topic", 0, names.QueuesMax, func(g *group) *int32 { return &g.RetryQueueNums }),
 		{
-			name: "lite", help: "Consume the lite topics of this parent topic", schema: nameSchema(topicNameMax),
+			name: "lite", help: "Consume the lite topics of this parent topic", schema: nameSchema(names.TopicBytesMax),
 			get: func(g group) string { return g.Attributes[names.LiteBindTopic] },
 			set: func(g *group, parent string) error {
 				if g.Attributes = withAttribute(g.Attributes, names.LiteBindTopic, parent); parent == "" {
 					return nil
 				}
-				return checkName(parent, topicNameMax)
+				return checkName(parent, names.TopicBytesMax)
 			},
 		},
 		orderly,

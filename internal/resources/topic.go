@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -17,16 +16,7 @@ import (
 
 type topic = protocol.TopicConfig
 
-// The brokers' limits, checked here so that a mistake changes nothing.
 const (
-	queuesMax    = 65536
-	topicNameMax = 127
-	groupNameMax = 255
-	retriesMax   = 1 << 20
-)
-
-const (
-	namePattern = `^[%|a-zA-Z0-9_-]+$`
 	// untyped is RocketMQ's word for a topic without a message type.
 	untyped = "unspecified"
 	// noPerm is a topic that is neither readable nor writable, as the console can set it.
@@ -35,28 +25,26 @@ const (
 	mixedKey = "enableMixedMessageType"
 )
 
-var nameExpression = regexp.MustCompile(namePattern)
-
 func checkName(name string, bytesMax int) error {
-	if len(name) > bytesMax || !nameExpression.MatchString(name) {
+	if len(name) > bytesMax || !names.Legal(name) {
 		return fmt.Errorf("use at most %d letters, digits and - _ %% |", bytesMax)
 	}
 	return nil
 }
 
 func nameSchema(bytesMax int) object {
-	return object{"type": "string", "pattern": namePattern, "maxLength": bytesMax}
+	return object{"type": "string", "pattern": names.Pattern, "maxLength": bytesMax}
 }
 
 func topicKind() kind[topic] {
 	return kind[topic]{
-		section: "topics", noun: "topic", help: "Topics, as in quorate topic create", nameKey: "name", nameSchema: nameSchema(topicNameMax),
+		section: "topics", noun: "topic", help: "Topics, as in quorate topic create", nameKey: "name", nameSchema: nameSchema(names.TopicBytesMax),
 		keys: topicKeys(), read: readTopics, review: reviewTopic,
 		fresh: func(name string) (topic, error) {
 			if admin.IsSystemTopic(name) || names.IsLMQ(name) || strings.HasPrefix(name, admin.RetryPrefix) || strings.HasPrefix(name, admin.DeadLetterPrefix) {
 				return admin.NewTopic(name), errors.New("brokers manage this topic themselves; remove the entry")
 			}
-			return admin.NewTopic(name), checkName(name, topicNameMax)
+			return admin.NewTopic(name), checkName(name, names.TopicBytesMax)
 		},
 		finish: func(t *topic, _ source) error {
 			if liteExpiry(*t) > 0 && t.Attributes[metachange.TypeAttribute] != names.LiteMessageType {
@@ -73,7 +61,7 @@ func topicKind() kind[topic] {
 func topicKeys() []key[topic] {
 	even := func(t topic) bool { return t.ReadQueueNums == t.WriteQueueNums && t.ReadQueueNums > 0 }
 	uneven := func(t topic) bool { return !even(t) }
-	queues := numberKey("queues", "Read and write queues in each replica group", 1, queuesMax, func(t *topic) *int32 { return &t.ReadQueueNums }).when(even)
+	queues := numberKey("queues", "Read and write queues in each replica group", 1, names.QueuesMax, func(t *topic) *int32 { return &t.ReadQueueNums }).when(even)
 	setRead := queues.set
 	queues.set = func(t *topic, text string) error {
 		err := setRead(t, text)
@@ -88,8 +76,8 @@ func topicKeys() []key[topic] {
 	}
 	return []key[topic]{
 		queues,
-		numberKey("read-queues", "Read queues, if not as many as queues", 0, queuesMax, func(t *topic) *int32 { return &t.ReadQueueNums }).when(uneven),
-		numberKey("write-queues", "Write queues, if not as many as queues", 0, queuesMax, func(t *topic) *int32 { return &t.WriteQueueNums }).when(uneven),
+		numberKey("read-queues", "Read queues, if not as many as queues", 0, names.QueuesMax, func(t *topic) *int32 { return &t.ReadQueueNums }).when(uneven),
+		numberKey("write-queues", "Write queues, if not as many as queues", 0, names.QueuesMax, func(t *topic) *int32 { return &t.WriteQueueNums }).when(uneven),
 		{name: "perm", help: "Whether clients may read and write", schema: object{"enum": []string{"rw", "r", "w", noPerm}}, get: permOf, set: setPerm},
 		boolKey("order", "Marks the topic as ordered", func(t *topic) *bool { return &t.Order }),
 		attributeKey("type", "Message type", object{"enum": append(metachange.MessageTypes(), untyped)}, metachange.TypeAttribute, typeOf,

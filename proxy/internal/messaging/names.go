@@ -9,16 +9,10 @@ import (
 	"github.com/quorate/quorate/internal/names"
 )
 
-const (
-	topicBytesMax = 127
-	groupBytesMax = 255 // also of a group's retry and dead-letter topics
-	namePattern   = "^[%|a-zA-Z0-9_-]+$"
-)
-
 func checkTopic(name string) error {
-	limit := topicBytesMax
+	limit := names.TopicBytesMax
 	if strings.HasPrefix(name, names.DeadLetterPrefix) || strings.HasPrefix(name, names.RetryPrefix) {
-		limit = groupBytesMax
+		limit = names.GroupBytesMax
 	}
 	const code, remedy = pb.Code_ILLEGAL_TOPIC, "; use 1 to %d letters, digits or %%|_-"
 	switch {
@@ -26,8 +20,8 @@ func checkTopic(name string) error {
 		return refuse(code, "The specified topic is blank"+remedy, limit)
 	case len(name) > limit:
 		return refuse(code, "The specified topic is longer than topic max length %d. Use a shorter name", limit)
-	case !validName(name):
-		return refuse(code, "The specified topic[%s] contains illegal characters, allowing only %s"+remedy, name, namePattern, limit)
+	case !names.Legal(name):
+		return refuse(code, "The specified topic[%s] contains illegal characters, allowing only %s"+remedy, name, names.Pattern, limit)
 	case names.Is(name, names.Reserved):
 		return refuse(code, "cannot access system topic %s; use another name", name)
 	}
@@ -38,21 +32,15 @@ func checkGroup(name string) error {
 	const code, remedy = pb.Code_ILLEGAL_CONSUMER_GROUP, "; use 1 to %d letters, digits or %%|_-"
 	switch {
 	case strings.TrimSpace(name) == "":
-		return refuse(code, "the specified group is blank"+remedy, groupBytesMax)
-	case len(name) > groupBytesMax:
-		return refuse(code, "the specified group[%.300s] is longer than group max length: %d. Use a shorter name", name, groupBytesMax)
-	case !validName(name):
-		return refuse(code, "the specified group[%s] contains illegal characters, allowing only %s"+remedy, name, namePattern, groupBytesMax)
+		return refuse(code, "the specified group is blank"+remedy, names.GroupBytesMax)
+	case len(name) > names.GroupBytesMax:
+		return refuse(code, "the specified group[%.300s] is longer than group max length: %d. Use a shorter name", name, names.GroupBytesMax)
+	case !names.Legal(name):
+		return refuse(code, "the specified group[%s] contains illegal characters, allowing only %s"+remedy, name, names.Pattern, names.GroupBytesMax)
 	case strings.HasPrefix(name, names.SystemGroupPrefix):
 		return refuse(code, "cannot use system consumer group %s; use another name", name)
 	}
 	return nil
-}
-
-func validName(name string) bool {
-	return !strings.ContainsFunc(name, func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("%|_-", r)
-	})
 }
 
 func hasControl(s string) bool { return strings.ContainsFunc(s, unicode.IsControl) }

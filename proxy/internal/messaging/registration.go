@@ -10,6 +10,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 )
@@ -29,7 +30,7 @@ func (s *Service) Heartbeat(ctx context.Context, req *pb.HeartbeatRequest) (*pb.
 		}
 		c.client.mu.Lock()
 		c.client.kind, c.client.group = cmp.Or(req.GetClientType(), c.client.kind), cmp.Or(c.group, c.client.group)
-		if namespace := cmp.Or(req.GetGroup().GetResourceNamespace(), header(ctx, "x-mq-namespace")); len(namespace) <= groupBytesMax {
+		if namespace := cmp.Or(req.GetGroup().GetResourceNamespace(), header(ctx, "x-mq-namespace")); len(namespace) <= names.GroupBytesMax {
 			c.client.namespace = namespace
 		}
 		c.client.mu.Unlock()
