@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/quorate/quorate/protocol"
@@ -121,14 +120,6 @@ func incomplete(missed []error, total int) error {
 		return errors.Join(missed...)
 	}
 	return fmt.Errorf("%w\n%w: done on %d of %d brokers; repeat the command for the others", errors.Join(missed...), ErrIncomplete, total-len(missed), total)
-}
-
-// readAddr is the address to read from: the master's or, while there is none, that of the replica with the lowest id.
-func readAddr(b protocol.BrokerData) string {
-	if len(b.BrokerAddrs) == 0 {
-		return ""
-	}
-	return b.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs)))]
 }
 
 // sameRefusal reports whether two brokers have rejected a request in the same words, for another reason than their own state.

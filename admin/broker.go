@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/inventory/stopped"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/operation"
@@ -153,7 +154,7 @@ func (c *Client) ViewMessage(ctx context.Context, topic, offsetID string) ([]byt
 func (c *Client) storedAt(ctx context.Context, host netip.AddrPort, req *protocol.ViewMessageRequest) (_ []byte, missed error) {
 	route, err := c.Route(ctx, req.Topic)
 	for _, b := range route.BrokerDatas {
-		record, err := c.raw(ctx, readAddr(b), req)
+		record, err := c.raw(ctx, inventory.ReadAddr(b), req)
 		if r, damaged := message.DecodeRecord(record, false); damaged == nil && r.StoreHost == host {
 			return record, nil
 		}
@@ -193,10 +194,10 @@ func (c *Client) QueryMessages(ctx context.Context, topic, key string, unique bo
 	found := map[string][]byte{}
 	var errs []error
 	for _, b := range r.BrokerDatas {
-		if readAddr(b) == "" {
+		if inventory.ReadAddr(b) == "" {
 			continue
 		}
-		body, err := c.queryMessages(ctx, readAddr(b), topic, key, unique, limits)
+		body, err := c.queryMessages(ctx, inventory.ReadAddr(b), topic, key, unique, limits)
 		if len(body) > 0 {
 			found[b.BrokerName] = body
 		}

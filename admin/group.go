@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
@@ -78,7 +79,7 @@ func UnknownGroup(group string) error {
 func (c *Client) GroupExists(ctx context.Context, group string) (bool, error) {
 	groups, err := c.groupsOf(ctx, "")
 	for _, b := range groups {
-		has, failure := c.HasGroup(ctx, readAddr(b), group)
+		has, failure := c.HasGroup(ctx, inventory.ReadAddr(b), group)
 		if has {
 			return true, nil
 		}
@@ -187,8 +188,8 @@ func (c *Client) brokersOf(ctx context.Context, topic string) ([]string, error) 
 	}
 	var addrs []string
 	for _, b := range r.BrokerDatas {
-		if readAddr(b) != "" {
-			addrs = append(addrs, readAddr(b))
+		if inventory.ReadAddr(b) != "" {
+			addrs = append(addrs, inventory.ReadAddr(b))
 		}
 	}
 	return addrs, nil
@@ -202,7 +203,7 @@ func (c *Client) ConsumeStats(ctx context.Context, group, topic string) (protoco
 		return all, err
 	}
 	for _, b := range groups {
-		one, err := c.BrokerConsumeStats(ctx, readAddr(b), group, topic)
+		one, err := c.BrokerConsumeStats(ctx, inventory.ReadAddr(b), group, topic)
 		if err != nil {
 			return all, err
 		}
@@ -235,7 +236,7 @@ func (c *Client) offsetHolders(ctx context.Context, group, topic string) (groups
 	}
 	clusters := clustersOf(retry.BrokerDatas)
 	return slices.DeleteFunc(info.All(), func(b protocol.BrokerData) bool {
-		return readAddr(b) == "" || unjoined == nil && !slices.Contains(clusters, b.Cluster)
+		return inventory.ReadAddr(b) == "" || unjoined == nil && !slices.Contains(clusters, b.Cluster)
 	}), unjoined, err
 }
 
@@ -356,7 +357,7 @@ func (c *Client) GroupNames(ctx context.Context) ([]string, error) {
 	}
 	var names []string
 	for _, b := range brokers {
-		table, err := c.GroupTable(ctx, readAddr(b))
+		table, err := c.GroupTable(ctx, inventory.ReadAddr(b))
 		if err != nil {
 			return nil, err
 		}

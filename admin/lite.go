@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
@@ -85,7 +86,7 @@ func (c *Client) LiteLag(ctx context.Context, group, parent string, top int32) (
 	}
 	var errs []error
 	for _, b := range route.BrokerDatas {
-		one, err := c.LiteGroupInfo(ctx, readAddr(b), protocol.GetLiteGroupInfoRequest{Group: group, TopK: top})
+		one, err := c.LiteGroupInfo(ctx, inventory.ReadAddr(b), protocol.GetLiteGroupInfoRequest{Group: group, TopK: top})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", b.BrokerName, err))
 			continue

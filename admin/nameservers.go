@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -54,11 +55,11 @@ func (c *Client) findNameServers(ctx context.Context) ([]*entryPoint, error) {
 	configs := map[string]*struct{}{}
 	readConfigs := sync.OnceFunc(func() {
 		for _, b := range info.All() {
-			visit(w, configs, readAddr(b), func(*struct{}) {
+			visit(w, configs, inventory.ReadAddr(b), func(*struct{}) {
 				ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 				defer cancel()
-				if text, err := c.BrokerConfig(ctx, readAddr(b)); err == nil { // the caller may lack the right to read it
-					follow(w, w.entries, seenFrom(readAddr(b), SplitAddresses(ParseConfig(text)["namesrvAddr"])), w.entry)
+				if text, err := c.BrokerConfig(ctx, inventory.ReadAddr(b)); err == nil { // the caller may lack the right to read it
+					follow(w, w.entries, seenFrom(inventory.ReadAddr(b), SplitAddresses(ParseConfig(text)["namesrvAddr"])), w.entry)
 				}
 			})
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/inventory/stopped"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
@@ -84,7 +85,7 @@ func (c *Client) PreviewReset(ctx context.Context, r Reset) (ResetPreview, error
 	p, moves := ResetPreview{Missed: map[string]error{}}, map[protocol.MessageQueue]OffsetMove{}
 	var mu sync.Mutex
 	concurrently(groups, func(b protocol.BrokerData) {
-		found, err := c.previewAt(ctx, readAddr(b), r, queues[b.BrokerName])
+		found, err := c.previewAt(ctx, inventory.ReadAddr(b), r, queues[b.BrokerName])
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {

@@ -85,7 +85,7 @@ func retiredGroup(name string) Retirement {
 // scalingStates reads only the stored states. Brokers without them count as open, and a replica stands in for a missing master.
 func (c *Client) scalingStates(ctx context.Context, groups []protocol.BrokerData) (v scaleView) {
 	for _, b := range groups {
-		v = append(v, &scaleGroup{name: b.BrokerName, cluster: b.Cluster, addr: readAddr(b)})
+		v = append(v, &scaleGroup{name: b.BrokerName, cluster: b.Cluster, addr: inventory.ReadAddr(b)})
 	}
 	concurrently(v, func(g *scaleGroup) {
 		status, err := c.scalingStatus(ctx, g.addr, protocol.GetScalingRequest{})

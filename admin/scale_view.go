@@ -174,14 +174,14 @@ func (c *Client) OrderedTopics(ctx context.Context, topics ...string) (map[strin
 			g := v.named(b.BrokerName)
 			if g == nil {
 				var usage protocol.TopicUsage
-				err := c.call(ctx, readAddr(b), &protocol.ListTopicUsageRequest{}, nil, nil, &usage)
+				err := c.call(ctx, inventory.ReadAddr(b), &protocol.ListTopicUsageRequest{}, nil, nil, &usage)
 				if err != nil && !Is(err, protocol.RequestCodeNotSupported, protocol.NoPermission) {
 					return nil, err
 				}
 				g = &scaleGroup{name: b.BrokerName, topics: map[string]protocol.TopicConfig{}, usage: usage.Topics}
 				v = append(v, g)
 			}
-			if g.topics[topic], err = c.TopicConfig(ctx, readAddr(b), topic); err != nil && !Is(err, protocol.TopicNotExist) {
+			if g.topics[topic], err = c.TopicConfig(ctx, inventory.ReadAddr(b), topic); err != nil && !Is(err, protocol.TopicNotExist) {
 				return nil, err
 			}
 		}

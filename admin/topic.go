@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
@@ -122,7 +123,7 @@ func (c *Client) TopicStats(ctx context.Context, topic string) (protocol.TopicSt
 		return all, err
 	}
 	for _, b := range r.BrokerDatas {
-		addr := readAddr(b)
+		addr := inventory.ReadAddr(b)
 		if addr == "" {
 			continue
 		}
@@ -144,11 +145,11 @@ func (c *Client) Consumers(ctx context.Context, topic string) ([]string, error) 
 	}
 	var groups []string
 	for _, b := range r.BrokerDatas {
-		if readAddr(b) == "" {
+		if inventory.ReadAddr(b) == "" {
 			continue
 		}
 		var body protocol.GroupList
-		if err := c.call(ctx, readAddr(b), &protocol.QueryTopicConsumeByWhoRequest{Topic: topic}, nil, nil, &body); err != nil {
+		if err := c.call(ctx, inventory.ReadAddr(b), &protocol.QueryTopicConsumeByWhoRequest{Topic: topic}, nil, nil, &body); err != nil {
 			return nil, err
 		}
 		groups = append(groups, body.GroupList...)
@@ -166,11 +167,11 @@ func (c *Client) Producers(ctx context.Context, group, topic string) ([]protocol
 	var all []protocol.Connection
 	var errs []error
 	for _, b := range r.BrokerDatas {
-		if readAddr(b) == "" {
+		if inventory.ReadAddr(b) == "" {
 			continue
 		}
 		var body protocol.ProducerConnection
-		if err := c.call(ctx, readAddr(b), &protocol.GetProducerConnectionListRequest{ProducerGroup: group}, nil, nil, &body); err != nil {
+		if err := c.call(ctx, inventory.ReadAddr(b), &protocol.GetProducerConnectionListRequest{ProducerGroup: group}, nil, nil, &body); err != nil {
 			errs = append(errs, err)
 			continue
 		}

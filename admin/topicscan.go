@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/internal/topicsize"
@@ -34,7 +35,7 @@ func (c *Client) scanTopics(ctx context.Context, topics []string, read func(topi
 			err := silent[d.BrokerName]
 			mu.Unlock()
 			if err == nil {
-				err = read(topic, readAddr(route.BrokerDatas[i]), d)
+				err = read(topic, inventory.ReadAddr(route.BrokerDatas[i]), d)
 			}
 			if err != nil && !refused(err) {
 				mu.Lock()
@@ -127,7 +128,7 @@ func (c *Client) searchWaiting(ctx context.Context, search func(topic, addr, bro
 	groups, err := c.groupsOf(ctx, "")
 	for _, b := range groups {
 		for _, topic := range []string{names.WheelTimer, names.Schedule, names.Half} {
-			if failure := search(topic, readAddr(b), b.BrokerName); failure != nil && !Is(failure, protocol.NoPermission) {
+			if failure := search(topic, inventory.ReadAddr(b), b.BrokerName); failure != nil && !Is(failure, protocol.NoPermission) {
 				err = errors.Join(err, failure)
 				break
 			}

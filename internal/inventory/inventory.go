@@ -53,9 +53,15 @@ type Group struct {
 // Master returns the master's address, or "".
 func (g Group) Master() string { return g.BrokerAddrs[0] }
 
-// Reader returns the address of the master or, while there is none, of a replica. The group must not be Down.
-func (g Group) Reader() string {
-	return g.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(g.BrokerAddrs)))]
+// Reader returns the address of the master or, while there is none, of a replica. It is "" if the group is Down.
+func (g Group) Reader() string { return ReadAddr(g.BrokerData) }
+
+// ReadAddr returns the address of the registered member with the lowest id, which is the master if there is one, or "".
+func ReadAddr(b protocol.BrokerData) string {
+	if len(b.BrokerAddrs) == 0 {
+		return ""
+	}
+	return b.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs)))]
 }
 
 // State returns Up, NoMaster or Down.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -103,7 +102,7 @@ func readGroupSources(ctx context.Context, c cli.Cluster) (sources []*groupSourc
 	var reading errgroup.Group
 	reading.SetLimit(listRequestsMax)
 	for _, b := range info.All() {
-		if addr := lowestMember(b); addr != "" {
+		if addr := inventory.ReadAddr(b); addr != "" {
 			s := &groupSource{addr: addr}
 			sources = append(sources, s)
 			reading.Go(func() error { return s.read(ctx, c.Admin, c.Cluster) })
@@ -113,14 +112,6 @@ func readGroupSources(ctx context.Context, c cli.Cluster) (sources []*groupSourc
 		return nil, fmt.Errorf("no broker is registered with NameServer %v; check that one is running and has this namesrvAddr", c.Admin.NameServers())
 	}
 	return sources, reading.Wait()
-}
-
-// lowestMember returns the master's address if there is one, otherwise a replica's, or "".
-func lowestMember(b protocol.BrokerData) string {
-	if len(b.BrokerAddrs) == 0 {
-		return ""
-	}
-	return b.BrokerAddrs[slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs)))]
 }
 
 // groupRow is one row of `group ls`.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/membership"
 	"github.com/quorate/quorate/internal/membership/query"
 	"github.com/quorate/quorate/internal/recovery"
@@ -85,7 +86,7 @@ func readMembers(ctx context.Context, c cli.Cluster, name string) (membership.Gr
 	}
 	var addrs []string
 	for _, b := range route.BrokerDatas {
-		if addr := lowestMember(b); addr != "" {
+		if addr := inventory.ReadAddr(b); addr != "" {
 			addrs = append(addrs, addr)
 		}
 	}
