@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -43,18 +44,12 @@ func (c *Client) listedAccounts(ctx context.Context, addr string) (map[string]pr
 	if err != nil {
 		return nil, err
 	}
-	policies := map[string][]protocol.PolicyInfo{}
-	for _, r := range rules {
-		policies[r.Subject] = r.Policies
-	}
-	accounts := map[string]protocol.Account{}
 	for _, user := range users {
 		if user.Password == "" {
 			return nil, fmt.Errorf("%s did not return the password of user %q; use a superuser's credentials", addr, user.Username)
 		}
-		accounts[user.Username] = protocol.Account{User: user, Policies: policies[Subject(user.Username)]}
 	}
-	return accounts, nil
+	return acl.Accounts(users, rules), nil
 }
 
 // ReplaceAccount changes a broker's account from old, the zero value for a new user, to want. Rules are added before others

@@ -133,3 +133,15 @@ func (r Rule) String() string {
 func (r Rule) covers(source netip.Addr) bool {
 	return len(r.Sources) == 0 || r.Sources.Contains(source) || r.Deny && !source.IsValid()
 }
+
+// Accounts gives each user its policies, from the responses to RocketMQ's two list requests.
+func Accounts(users []protocol.UserInfo, rules []protocol.ACLInfo) map[string]protocol.Account {
+	policies, accounts := map[string][]protocol.PolicyInfo{}, map[string]protocol.Account{}
+	for _, r := range rules {
+		policies[r.Subject] = r.Policies
+	}
+	for _, u := range users {
+		accounts[u.Username] = protocol.Account{User: u, Policies: policies["User:"+u.Username]}
+	}
+	return accounts
+}

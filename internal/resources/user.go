@@ -131,14 +131,7 @@ func accountsWithoutPasswords(ctx context.Context, a *admin.Client, addr string)
 		return nil, err
 	}
 	rules, err := a.Rules(ctx, addr, "", "")
-	policies, accounts := map[string][]protocol.PolicyInfo{}, map[string]protocol.Account{}
-	for _, r := range rules {
-		policies[r.Subject] = r.Policies
-	}
-	for _, u := range users {
-		accounts[u.Username] = protocol.Account{User: u, Policies: policies[admin.Subject(u.Username)]}
-	}
-	return accounts, err
+	return acl.Accounts(users, rules), err
 }
 
 func reviewUser(ctx context.Context, p *Plan, e entry[user], changes []metachange.Change[user]) error {
