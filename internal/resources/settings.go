@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorate/quorate/internal/clusterconfig"
 	"github.com/quorate/quorate/internal/clustersettings"
-	"github.com/quorate/quorate/internal/conf"
 )
 
 // settingsKey is the section of the cluster settings. Each of its keys is a resource of its own.
@@ -84,11 +83,6 @@ func (p *Plan) planSettings(ctx context.Context) error {
 func (p *Plan) locateRefusal(ctx context.Context, change clusterconfig.Change, refusal error) (failures []error) {
 	describe := func(name string, err error) error {
 		text := strings.TrimSpace(strings.TrimPrefix(err.Error(), clusterconfig.ErrRefused.Error()+":"))
-		if unknown := conf.Unknown(name, slices.Values(clustersettings.Keys())); !clustersettings.Shared(name) && !strings.Contains(text, "did you mean") {
-			if _, hint, found := strings.Cut(unknown, "; "); found {
-				text += "; " + hint
-			}
-		}
 		return fmt.Errorf("%s: %s", p.files.settings[name].at, text)
 	}
 	keys := change.Keys()
