@@ -111,8 +111,10 @@ func (r *TopicRequest) inherit(ctx context.Context, a *admin.Client, fresh *prot
 		if err != nil {
 			continue
 		}
-		if what := r.conflict(other, requested); r.Mode == Complete && what != "" {
-			return fmt.Errorf("topic %q %w on %s, with %s", r.Name, ErrExists, b.BrokerName, what)
+		if r.Mode == Complete {
+			if what := r.conflict(other, requested); what != "" {
+				return fmt.Errorf("topic %q %w on %s, with %s", r.Name, ErrExists, b.BrokerName, what)
+			}
 		}
 		fresh.Order, longest = fresh.Order || other.Order, max(longest, admin.RetentionHours(other.Attributes))
 		r.inheritType(other.Attributes)
