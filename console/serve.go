@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/httplimit"
+	"github.com/quorate/quorate/internal/sys/httplimit"
 )
 
 //go:embed page.html style.css page.js icon.svg

@@ -16,7 +16,7 @@ import (
 
 	"github.com/quorate/quorate/console/internal/cluster"
 	"github.com/quorate/quorate/console/internal/login"
-	"github.com/quorate/quorate/internal/httplimit"
+	"github.com/quorate/quorate/internal/sys/httplimit"
 	"github.com/quorate/quorate/remoting"
 )
 

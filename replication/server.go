@@ -17,9 +17,9 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/clusterauth"
-	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/sys/descriptors"
 	"github.com/quorate/quorate/internal/sys/socket"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 // Limits of a key file. A handshake lets anyone test guesses offline, so keys must be long and random.

@@ -17,8 +17,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/conf/textfile"
 	"github.com/quorate/quorate/internal/sys/filelock"
-	"github.com/quorate/quorate/internal/textfile"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

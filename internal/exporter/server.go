@@ -15,7 +15,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/quorate/quorate/internal/exporter/otlp"
-	"github.com/quorate/quorate/internal/httplimit"
+	"github.com/quorate/quorate/internal/sys/httplimit"
 )
 
 // Limits of the port, which anybody may speak to.

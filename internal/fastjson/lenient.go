@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 // normalize rewrites hand-edited text to the dialect: comments, surplus and missing commas, single quotes, unquoted field

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/quorate/quorate/internal/conf/textfile"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/textfile"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

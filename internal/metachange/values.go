@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/units"
+	"github.com/quorate/quorate/internal/conf/units"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -16,9 +16,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/conf/textfile"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/ratelog"
-	"github.com/quorate/quorate/internal/textfile"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/quorate/quorate/internal/conf/units"
 	"github.com/quorate/quorate/internal/metachange"
-	"github.com/quorate/quorate/internal/units"
 )
 
 // object is a part of the JSON Schema.

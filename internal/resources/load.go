@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 // BytesMax bounds all files of one command together. An export of 20,000 topics and 5,000 consumer groups has about 1 MiB.

@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/conf/units"
 	"github.com/quorate/quorate/internal/metachange"
-	"github.com/quorate/quorate/internal/units"
 )
 
 type quota = admin.Quota

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/quorate/quorate/console/internal/cluster"
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 const (

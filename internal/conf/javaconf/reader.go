@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 // Warning describes a setting that is not used as written, or that RocketMQ reads differently.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javakeys"
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 // java is the value that RocketMQ uses for the line: MixAll.properties2Object trims strings only, and keeps the default

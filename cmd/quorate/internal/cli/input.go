@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 const PasswordFileBytesMax = 4096

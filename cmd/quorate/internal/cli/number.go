@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/quorate/quorate/internal/units"
+	"github.com/quorate/quorate/internal/conf/units"
 )
 
 // sizeUnitKey is the annotation of a flag whose value is a size. It holds the bytes that a number without a unit counts.

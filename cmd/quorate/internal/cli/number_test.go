@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"github.com/quorate/quorate/internal/units"
+	"github.com/quorate/quorate/internal/conf/units"
 )
 
 func parseFlag(name, text string) (string, error) {

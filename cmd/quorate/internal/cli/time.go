@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/units"
+	"github.com/quorate/quorate/internal/conf/units"
 )
 
 // PositionSyntax is the help text for what ParsePosition reads.

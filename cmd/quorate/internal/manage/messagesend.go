@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/textfile"
+	"github.com/quorate/quorate/internal/conf/textfile"
 )
 
 // lineBytesMax is the size of a remoting frame, so no longer line could be sent.

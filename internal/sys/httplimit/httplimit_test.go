@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/httplimit"
+	"github.com/quorate/quorate/internal/sys/httplimit"
 )
 
 func TestEvictionPrefersIdleConnections(t *testing.T) {
