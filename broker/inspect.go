@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/paging"
-	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/diagnostics"
+	"github.com/quorate/quorate/internal/handlers/diagnostics"
+	"github.com/quorate/quorate/internal/handlers/keyroute"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

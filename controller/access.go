@@ -3,7 +3,7 @@ package controller
 import (
 	"context"
 
-	"github.com/quorate/quorate/internal/acl/clustergate"
+	"github.com/quorate/quorate/internal/handlers/clustergate"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/exporter"
-	"github.com/quorate/quorate/internal/openports"
+	"github.com/quorate/quorate/internal/handlers/openports"
 	"github.com/quorate/quorate/remoting"
 )
 

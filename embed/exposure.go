@@ -7,7 +7,7 @@ import (
 	"net"
 
 	"github.com/quorate/quorate/internal/certexpiry"
-	"github.com/quorate/quorate/internal/openports"
+	"github.com/quorate/quorate/internal/handlers/openports"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy"
 	"github.com/quorate/quorate/remoting"

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/diagnostics"
 	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/handlers/diagnostics"
+	"github.com/quorate/quorate/internal/handlers/keyroute"
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/namesrv/route"
 	"github.com/quorate/quorate/protocol"

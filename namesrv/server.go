@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/quorate/quorate/internal/acl/clustergate"
+	"github.com/quorate/quorate/internal/handlers/clustergate"
 	"github.com/quorate/quorate/internal/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv/route"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/handlers/openports"
 	"github.com/quorate/quorate/internal/nameservers"
-	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/sys/descriptors"
 	"github.com/quorate/quorate/remoting"
 )

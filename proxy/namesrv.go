@@ -6,8 +6,8 @@ import (
 	"net"
 	"slices"
 
-	"github.com/quorate/quorate/internal/acl/keyroute"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/handlers/keyroute"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

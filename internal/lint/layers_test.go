@@ -196,9 +196,9 @@ func checkLayer(t *testing.T, s source) {
 	if slices.ContainsFunc(aboveProtocol, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
 		allowed = []string{"protocol"}
 	}
-	if strings.HasPrefix(s.rel, "internal/acl/clustergate/") || strings.HasPrefix(s.rel, "internal/openports/") ||
-		strings.HasPrefix(s.rel, "internal/addresses/") || strings.HasPrefix(s.rel, "internal/acl/keyroute/") ||
-		strings.HasPrefix(s.rel, "internal/diagnostics/") { // shared by servers
+	if strings.HasPrefix(s.rel, "internal/handlers/clustergate/") || strings.HasPrefix(s.rel, "internal/handlers/openports/") ||
+		strings.HasPrefix(s.rel, "internal/addresses/") || strings.HasPrefix(s.rel, "internal/handlers/keyroute/") ||
+		strings.HasPrefix(s.rel, "internal/handlers/diagnostics/") { // shared by servers
 		allowed = []string{"remoting", "protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/inventory/") || strings.HasPrefix(s.rel, "internal/operation/") ||

@@ -14,7 +14,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/diagnostics"
+	"github.com/quorate/quorate/internal/handlers/diagnostics"
 )
 
 func newBundleCommand() *cobra.Command {

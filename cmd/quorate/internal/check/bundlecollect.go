@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/buildinfo"
-	"github.com/quorate/quorate/internal/diagnostics"
+	"github.com/quorate/quorate/internal/handlers/diagnostics"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
