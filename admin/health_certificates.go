@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/certexpiry"
+	"github.com/quorate/quorate/internal/observe/certexpiry"
 )
 
 // certificateProblems reports the TLS server certificates that have expired at now, and those that will soon. It covers the servers that

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/observe/condition"
 )
 
 func memberWith(routeID int64, addr string, kinds ...condition.Kind) *Member {

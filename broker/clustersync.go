@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 )
 
 // conditionChanged records the beginning or the end of a condition in the event log.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/observe/condition"
 )
 
 const (

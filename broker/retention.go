@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/metrics"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/store"
 )

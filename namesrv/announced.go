@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/buildinfo"
-	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/observe/certexpiry"
 	"github.com/quorate/quorate/namesrv/route"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

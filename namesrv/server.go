@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/internal/handlers/clustergate"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv/route"
 	"github.com/quorate/quorate/protocol"

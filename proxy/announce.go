@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"github.com/quorate/quorate/internal/buildinfo"
-	"github.com/quorate/quorate/internal/certexpiry"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/observe/certexpiry"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/routes"
 	"github.com/quorate/quorate/remoting"

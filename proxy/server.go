@@ -17,7 +17,7 @@ import (
 
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/nameservers"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/replication"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 )
 
 // enroll obtains this broker's id, registers, and learns the role it has. It tries until it succeeds, ctx ends, or the

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"

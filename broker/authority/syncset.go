@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/replication"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/wallclock"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

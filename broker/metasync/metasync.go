@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/extension"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 

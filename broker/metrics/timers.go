@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/broker/internal/timer"
-	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/observe/exporter"
 )
 
 func (c *Collector) timers(p *page) {

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 )
 
 // Run writes the table every so often, and once more when ctx ends. A write that fails is tried again at the next time: the

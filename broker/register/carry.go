@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/nameservers"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
 

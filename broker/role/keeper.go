@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/nameservers"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/sys/descriptors"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"

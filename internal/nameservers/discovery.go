@@ -18,7 +18,7 @@ import (
 
 	"github.com/quorate/quorate/internal/conf/textfile"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/broker/internal/replicagroup"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"

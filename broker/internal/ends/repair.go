@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"

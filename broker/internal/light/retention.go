@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/store"
 )

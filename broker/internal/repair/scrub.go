@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 )
 
 // DefaultScrubRate covers a terabyte in under four days, which leaves room for ConsumeQueues and restarts within a week.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/replicagroup"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/acl"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

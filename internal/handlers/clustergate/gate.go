@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/acl/audit"
 	"github.com/quorate/quorate/internal/acl/credfile"
 	"github.com/quorate/quorate/internal/clusterauth"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

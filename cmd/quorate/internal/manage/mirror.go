@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/mirror/mirrored"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/ratelog"
+	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/sys/systemd"
 	"github.com/quorate/quorate/internal/sys/trim"
 	"github.com/quorate/quorate/protocol"

@@ -3,7 +3,7 @@ package exporter
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/quorate/quorate/internal/certexpiry"
+	"github.com/quorate/quorate/internal/observe/certexpiry"
 )
 
 // AddCertificateExpiry exports when the server's TLS certificate expires, if one is configured.
