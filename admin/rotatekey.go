@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/protocol"
 )
 

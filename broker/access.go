@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/access"
 	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/users"
-	"github.com/quorate/quorate/internal/acl/audit"
+	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 	"github.com/quorate/quorate/remoting"

@@ -1,7 +1,7 @@
 package remoting
 
 import (
-	"github.com/quorate/quorate/internal/acl/signature"
+	"github.com/quorate/quorate/internal/security/acl/signature"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 
 const reportBufferBytes = 4096

@@ -59,7 +59,7 @@ var mayImport = map[string][]string{
 var wiringOfInternal = []string{"internal/lint/", "internal/gen/"}
 
 // aboveProtocol are packages below internal that work on requests.
-var aboveProtocol = []string{"internal/acl/", "internal/membership/", "internal/nameservers/", "internal/proxyheader/", "internal/request/", "internal/topicsize/"}
+var aboveProtocol = []string{"internal/security/acl/", "internal/membership/", "internal/nameservers/", "internal/proxyheader/", "internal/request/", "internal/topicsize/"}
 
 // pure packages decide; they never touch the outside world.
 var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/filter/sql92", "internal/names", "internal/request", "internal/zones"}

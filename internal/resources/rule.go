@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/security/acl"
 )
 
 // ruleEntry is an item of a user's rules. It stands for one rule per resource.

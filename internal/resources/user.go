@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/metachange"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 )
 

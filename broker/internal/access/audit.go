@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/acl/audit"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/quorate/quorate/internal/acl"
-	"github.com/quorate/quorate/internal/acl/signature"
+	"github.com/quorate/quorate/internal/security/acl"
+	"github.com/quorate/quorate/internal/security/acl/signature"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

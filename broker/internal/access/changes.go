@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/users"
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/acl"
-	"github.com/quorate/quorate/internal/acl/plain"
+	"github.com/quorate/quorate/internal/security/acl"
+	"github.com/quorate/quorate/internal/security/acl/plain"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -16,11 +16,11 @@ import (
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/internal/users"
-	"github.com/quorate/quorate/internal/acl"
-	"github.com/quorate/quorate/internal/acl/audit"
-	"github.com/quorate/quorate/internal/acl/plain"
-	"github.com/quorate/quorate/internal/acl/signature"
-	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/security/acl"
+	"github.com/quorate/quorate/internal/security/acl/audit"
+	"github.com/quorate/quorate/internal/security/acl/plain"
+	"github.com/quorate/quorate/internal/security/acl/signature"
+	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/remoting"
 )
 

@@ -3,8 +3,8 @@ package access
 import (
 	"net/netip"
 
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/security/acl"
 )
 
 // need is a right that a request requires: any one of actions or, if no rule covers those, of fallback.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/acl/audit"
-	"github.com/quorate/quorate/internal/acl/plain"
+	"github.com/quorate/quorate/internal/security/acl/audit"
+	"github.com/quorate/quorate/internal/security/acl/plain"
 	"github.com/quorate/quorate/protocol"
 )
 

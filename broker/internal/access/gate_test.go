@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/internal/users"
-	"github.com/quorate/quorate/internal/acl"
-	"github.com/quorate/quorate/internal/acl/audit"
+	"github.com/quorate/quorate/internal/security/acl"
+	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/client"
-	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -3,8 +3,8 @@ package access
 import (
 	"bytes"
 
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	topics "github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

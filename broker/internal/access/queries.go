@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/request"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -1,7 +1,7 @@
 package access
 
 import (
-	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/write"
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/observe/ratelog"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 )

@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/internal/parked"
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/write"
-	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/bucket"
-	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 
 //go:embed templates

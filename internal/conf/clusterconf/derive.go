@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/acl/credfile"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/security/acl/credfile"
 )
 
 // identityKeys name files that identify one host, and are never copied to another.

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 
 // ErrDir reports a directory whose files do not describe one cluster.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/acl"
 	requests "github.com/quorate/quorate/internal/request"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/acl/credfile"
 	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/security/acl/credfile"
 	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/remoting"
 )

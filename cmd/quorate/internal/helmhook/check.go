@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/protocol"
 )
 

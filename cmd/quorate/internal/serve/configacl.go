@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/acl/plain"
+	"github.com/quorate/quorate/internal/security/acl/plain"
 )
 
 func isYAML(file string) bool {

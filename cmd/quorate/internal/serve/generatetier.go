@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/acl/credfile"
+	"github.com/quorate/quorate/internal/security/acl/credfile"
 )
 
 // s3Flags apply only to an s3:// URL.

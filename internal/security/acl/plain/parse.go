@@ -10,8 +10,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/quorate/quorate/internal/acl"
 	"github.com/quorate/quorate/internal/conf/textfile"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 )
 

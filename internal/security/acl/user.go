@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/quorate/quorate/internal/acl/signature"
+	"github.com/quorate/quorate/internal/security/acl/signature"
 	"github.com/quorate/quorate/protocol"
 )
 

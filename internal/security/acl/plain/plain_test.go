@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 
-	"github.com/quorate/quorate/internal/acl"
+	"github.com/quorate/quorate/internal/security/acl"
 )
 
 const sample = `globalWhiteRemoteAddresses:
