@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/jumphash"
 	"github.com/quorate/quorate/internal/static"
+	"github.com/quorate/quorate/internal/wire/jumphash"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

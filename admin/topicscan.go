@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/operation"
-	"github.com/quorate/quorate/internal/topicsize"
+	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"github.com/quorate/quorate/internal/grpcclient"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/wire/grpcclient"
 )
 
 const (

@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"github.com/quorate/quorate/internal/topicsize"
+	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/store"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/topicsize"
+	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -1,7 +1,7 @@
 package client
 
 import (
-	"github.com/quorate/quorate/internal/inflate"
+	"github.com/quorate/quorate/internal/wire/inflate"
 	"github.com/quorate/quorate/message"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
-	"github.com/quorate/quorate/internal/inflate"
+	"github.com/quorate/quorate/internal/wire/inflate"
 	"github.com/quorate/quorate/message"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/embed/quoratetest"
-	"github.com/quorate/quorate/internal/grpcclient"
 	"github.com/quorate/quorate/internal/sys/ports"
+	"github.com/quorate/quorate/internal/wire/grpcclient"
 )
 
 func TestProxyPortServesGRPC(t *testing.T) {

@@ -250,7 +250,7 @@ const (
 	CodeQuorateMirrorAppend RequestCode = 29173
 	CodeQuorateMirrorRound  RequestCode = 29174
 
-	// 29180 is taken by internal/trunk.
+	// 29180 is taken by internal/wire/trunk.
 )
 
 // Response codes (RocketMQ ResponseCode and RemotingSysResponseCode of 5.5.0). Never renumber.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/trunk"
+	"github.com/quorate/quorate/internal/wire/trunk"
 )
 
 // Bits of channel.state.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/sys/socket"
-	"github.com/quorate/quorate/internal/trunk"
+	"github.com/quorate/quorate/internal/wire/trunk"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/quorate/quorate/internal/proxyheader"
 	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/wire/proxyheader"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -1,7 +1,7 @@
 package remoting
 
 import (
-	"github.com/quorate/quorate/internal/request"
+	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/sys/socket"
-	"github.com/quorate/quorate/internal/trunk"
+	"github.com/quorate/quorate/internal/wire/trunk"
 	"github.com/quorate/quorate/protocol"
 )
 

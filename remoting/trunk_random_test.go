@@ -16,7 +16,7 @@ import (
 
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/testkit/trunktest"
-	"github.com/quorate/quorate/internal/trunk"
+	"github.com/quorate/quorate/internal/wire/trunk"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/quorate/quorate/internal/trunk"
+	"github.com/quorate/quorate/internal/wire/trunk"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/trunk"
+	"github.com/quorate/quorate/internal/wire/trunk"
 )
 
 // fillBytes is how much of the channels' frames a trunk writes at a time. It is one system call, also with TLS.

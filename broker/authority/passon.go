@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/request"
+	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/quorate/quorate/internal/request"
+	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

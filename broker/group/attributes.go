@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/groupattr"
+	"github.com/quorate/quorate/internal/wire/groupattr"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/membership"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/request"
+	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

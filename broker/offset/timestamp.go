@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/request"
+	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/static"
-	"github.com/quorate/quorate/internal/topicsize"
 	"github.com/quorate/quorate/internal/watermark"
+	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/paging"
-	"github.com/quorate/quorate/internal/topicsize"
+	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

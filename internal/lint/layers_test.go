@@ -59,10 +59,10 @@ var mayImport = map[string][]string{
 var wiringOfInternal = []string{"internal/lint/", "internal/gen/"}
 
 // aboveProtocol are packages below internal that work on requests.
-var aboveProtocol = []string{"internal/security/acl/", "internal/membership/", "internal/nameservers/", "internal/proxyheader/", "internal/request/", "internal/topicsize/"}
+var aboveProtocol = []string{"internal/security/acl/", "internal/membership/", "internal/nameservers/", "internal/wire/proxyheader/", "internal/wire/request/", "internal/wire/topicsize/"}
 
 // pure packages decide; they never touch the outside world.
-var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/filter/sql92", "internal/names", "internal/request", "internal/zones"}
+var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/wire/filter/sql92", "internal/names", "internal/wire/request", "internal/zones"}
 
 var pureMayImport = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "slices", "sort", "strconv", "strings", "time", "unicode", "unicode/utf8",
@@ -169,7 +169,7 @@ func checkLayer(t *testing.T, s source) {
 	if !known {
 		t.Errorf("%s: top-level directory %q is not in mayImport; place it in ARCHITECTURE.md first", s.rel, top)
 	}
-	if strings.HasPrefix(s.rel, "internal/filter/") { // reads records, for brokers and proxies
+	if strings.HasPrefix(s.rel, "internal/wire/filter/") { // reads records, for brokers and proxies
 		allowed = []string{"message"}
 	}
 	if strings.HasPrefix(s.rel, "internal/lightqueue/") { // indexes records, for the store and the broker

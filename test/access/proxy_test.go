@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/grpcclient"
+	"github.com/quorate/quorate/internal/wire/grpcclient"
 	"github.com/quorate/quorate/protocol"
 )
 

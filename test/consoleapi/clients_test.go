@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/grpcclient"
+	"github.com/quorate/quorate/internal/wire/grpcclient"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

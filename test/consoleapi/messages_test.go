@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/jumphash"
+	"github.com/quorate/quorate/internal/wire/jumphash"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/internal/security/acl"
+	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

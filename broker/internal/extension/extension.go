@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/membership"
-	"github.com/quorate/quorate/internal/topicsize"
+	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/store"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/topicsize"
+	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	requests "github.com/quorate/quorate/internal/request"
 	"github.com/quorate/quorate/internal/security/acl"
+	requests "github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

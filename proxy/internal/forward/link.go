@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	requests "github.com/quorate/quorate/internal/request"
+	requests "github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/routes"
 	"github.com/quorate/quorate/remoting"

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	requests "github.com/quorate/quorate/internal/request"
+	requests "github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

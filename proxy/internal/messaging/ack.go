@@ -9,7 +9,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"github.com/quorate/quorate/internal/request"
+	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/quorate/quorate/internal/inflate"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/wire/inflate"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

@@ -10,8 +10,8 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
-	"github.com/quorate/quorate/internal/inflate"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/wire/inflate"
 	"github.com/quorate/quorate/message"
 )
 

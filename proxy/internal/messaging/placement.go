@@ -1,7 +1,7 @@
 package messaging
 
 import (
-	"github.com/quorate/quorate/internal/jumphash"
+	"github.com/quorate/quorate/internal/wire/jumphash"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

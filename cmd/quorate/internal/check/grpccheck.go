@@ -17,7 +17,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/grpcclient"
+	"github.com/quorate/quorate/internal/wire/grpcclient"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/grpcclient"
 	"github.com/quorate/quorate/internal/sys/oserr"
+	"github.com/quorate/quorate/internal/wire/grpcclient"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -7,7 +7,7 @@ import (
 	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/grpcclient"
+	"github.com/quorate/quorate/internal/wire/grpcclient"
 )
 
 func TestGRPCDenialSaysHowToGiveCredentials(t *testing.T) {

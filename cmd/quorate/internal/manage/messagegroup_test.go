@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed/quoratetest"
-	"github.com/quorate/quorate/internal/jumphash"
+	"github.com/quorate/quorate/internal/wire/jumphash"
 	"github.com/quorate/quorate/message"
 )
 
