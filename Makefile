@@ -79,11 +79,11 @@ race-core race race-full: test-binary
 
 # The paths of a message and of an election.
 race-core race-core-build: RACE_PACKAGES = ./store/... ./replication ./remoting ./controller/consensus ./broker/produce ./broker/pull \
-	./broker/write ./internal/journal ./internal/lifecycle ./internal/watermark
+	./broker/write ./internal/storage/journal ./internal/lifecycle ./internal/watermark
 
 # All packages that own goroutines, and the rig's cluster scenarios.
 race race-build: RACE_PACKAGES = ./broker/... ./store/... ./test/cluster ./replication ./controller ./controller/consensus ./remoting ./proxy/... \
-	./namesrv ./client ./admin ./bench ./console/... ./internal/observe/exporter ./internal/journal ./internal/lifecycle ./internal/nameservers \
+	./namesrv ./client ./admin ./bench ./console/... ./internal/observe/exporter ./internal/storage/journal ./internal/lifecycle ./internal/nameservers \
 	./internal/watermark ./internal/testkit/synctest
 
 # Also the wiring, the commands and the system tests. The simulators are one goroutine, and rules and formats start none.

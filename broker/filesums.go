@@ -6,8 +6,8 @@ import (
 	"path"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/storage/filesum"
 )
 
 // summedFiles are the files under the store's root whose checksum is in a side file.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/quorate/quorate/internal/journal"
+	"github.com/quorate/quorate/internal/storage/journal"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

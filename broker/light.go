@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/lightqueue"
-	"github.com/quorate/quorate/internal/lightqueue/lmqoffsets"
+	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/storage/lightqueue/lmqoffsets"
 )
 
 // openLight precedes openPop.

@@ -26,7 +26,7 @@ import (
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/journal"
+	"github.com/quorate/quorate/internal/storage/journal"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"

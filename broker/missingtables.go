@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/rejoin"
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 )
 
 // missingWait is how long a member waits for tables that it may never have had: earlier releases write no file for an empty table.

@@ -5,7 +5,7 @@ import (
 	"path"
 
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 )

@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/journal"
+	"github.com/quorate/quorate/internal/storage/journal"
 )
 
 // Queues are the consume queues of the store.

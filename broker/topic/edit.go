@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/paging"
-	"github.com/quorate/quorate/internal/journal"
+	"github.com/quorate/quorate/internal/storage/journal"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -172,10 +172,10 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/wire/filter/") { // reads records, for brokers and proxies
 		allowed = []string{"message"}
 	}
-	if strings.HasPrefix(s.rel, "internal/lightqueue/") { // indexes records, for the store and the broker
+	if strings.HasPrefix(s.rel, "internal/storage/lightqueue/") { // indexes records, for the store and the broker
 		allowed = []string{"message"}
 	}
-	if strings.HasPrefix(s.rel, "internal/logsum/") { // verifies records, for the store and replication
+	if strings.HasPrefix(s.rel, "internal/storage/logsum/") { // verifies records, for the store and replication
 		allowed = []string{"message"}
 	}
 	if strings.HasPrefix(s.rel, "internal/tiered/") { // restores a store, for brokers and commands

@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/filesum"
-	"github.com/quorate/quorate/internal/journal"
+	"github.com/quorate/quorate/internal/storage/filesum"
+	"github.com/quorate/quorate/internal/storage/journal"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

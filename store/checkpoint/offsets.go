@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"path"
 
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

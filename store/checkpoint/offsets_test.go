@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 )

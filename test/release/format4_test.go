@@ -19,8 +19,8 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/filesum"
 	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/bucket"
-	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/internal/staged"
-	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/message"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/store/checkpoint"
 )

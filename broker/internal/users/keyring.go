@@ -15,7 +15,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

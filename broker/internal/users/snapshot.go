@@ -9,7 +9,7 @@ import (
 	"path"
 
 	"github.com/quorate/quorate/broker/internal/replicagroup"
-	"github.com/quorate/quorate/internal/filesum"
+	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

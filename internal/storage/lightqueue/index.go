@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"weak"
 
-	"github.com/quorate/quorate/internal/lightqueue/sorted"
+	"github.com/quorate/quorate/internal/storage/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
