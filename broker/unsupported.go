@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/survey"
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 )

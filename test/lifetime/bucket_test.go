@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/testkit/membucket"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/test/cluster"
 )
 

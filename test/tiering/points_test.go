@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/test/cluster"
 )

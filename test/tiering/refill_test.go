@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/testkit/membucket"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/test/cluster"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )

@@ -14,8 +14,8 @@ import (
 
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 

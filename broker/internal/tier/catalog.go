@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/sys/oserr"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )

@@ -11,9 +11,9 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 )
 
 // The catalog says what was uploaded, not what the bucket still has. So no broker deletes a local file before it has listed that file's

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 )
 
 // bucketCheckTimeout bounds CheckBucket. It is below the timeout of the request that asks for the check.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 )
 
 // pointsMax bounds the restore points, all of which a deletion round reads. The oldest ones go first.

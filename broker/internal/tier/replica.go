@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/observe/ratelog"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/internal/bucket"
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 )
 
 // deleteExpired is one deletion round.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/observe/ratelog"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/replication"
 	"github.com/quorate/quorate/store"
 )

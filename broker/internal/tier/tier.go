@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 )

@@ -17,8 +17,8 @@ import (
 	"text/template"
 	"time"
 
-	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/objectstore/bucket"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/recovery"
-	"github.com/quorate/quorate/internal/tiered"
 	"github.com/quorate/quorate/remoting"
 )
 

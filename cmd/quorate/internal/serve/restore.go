@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/clustersettings"
-	"github.com/quorate/quorate/internal/tiered"
+	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
