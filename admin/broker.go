@@ -12,11 +12,11 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/inventory/stopped"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/inventory/stopped"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/mirror/mirrored"
-	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/cluster/mirrored"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/zones"
+	"github.com/quorate/quorate/internal/cluster/zones"
 )
 
 // zonelessShown bounds the servers that the notice of missing zones names.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/addresses"
+	"github.com/quorate/quorate/internal/cluster/addresses"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 

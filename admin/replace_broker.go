@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/cluster/operation"
 )
 
 // ReplaceBroker moves the broker of one replica group from oldHost to newHost, where its successor must be running on any port. The

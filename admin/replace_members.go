@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/addresses"
+	"github.com/quorate/quorate/internal/cluster/addresses"
 	"github.com/quorate/quorate/protocol"
 )
 

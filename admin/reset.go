@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/inventory/stopped"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/inventory/stopped"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )

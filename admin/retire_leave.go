@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 

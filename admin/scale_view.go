@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/cluster/operation"
 )
 
 // PutStaticTopic creates a static topic or raises its number of queues, and places the new ones in the named replica groups.

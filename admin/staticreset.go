@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/internal/operation"
-	"github.com/quorate/quorate/internal/static"
+	"github.com/quorate/quorate/internal/cluster/operation"
+	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/protocol"
 )
 

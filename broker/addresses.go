@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/authority"
-	"github.com/quorate/quorate/internal/addresses"
-	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/cluster/addresses"
+	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/internal/paging"
-	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

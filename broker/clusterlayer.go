@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/internal/logid"
-	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
 	"github.com/quorate/quorate/internal/vfs"

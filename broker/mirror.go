@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/quorate/quorate/broker/internal/mirror"
-	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/cluster/mirrored"
 )
 
 func (b *Broker) openMirror(host netip.AddrPort) (err error) {

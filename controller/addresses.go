@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/controller/consensus"
-	"github.com/quorate/quorate/internal/addresses"
+	"github.com/quorate/quorate/internal/cluster/addresses"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

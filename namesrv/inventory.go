@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/cluster/inventory"
 )
 
 // unrecordedMax bounds the replica groups that wait for their record. A further one is recorded at its next registration.

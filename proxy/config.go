@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/handlers/openports"
-	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/observe/exporter"
 	"github.com/quorate/quorate/internal/sys/descriptors"
 	"github.com/quorate/quorate/remoting"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/membership"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/membership"
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/membership"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -17,7 +17,7 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/membership"
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/internal/wire/filter"
 	"github.com/quorate/quorate/protocol"

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/membership"
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
-	"github.com/quorate/quorate/internal/membership"
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/internal/sys/descriptors"

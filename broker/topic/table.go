@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/tombstone"
+	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 )

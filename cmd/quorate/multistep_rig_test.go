@@ -18,7 +18,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
-	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"

@@ -59,10 +59,10 @@ var mayImport = map[string][]string{
 var wiringOfInternal = []string{"internal/lint/", "internal/gen/"}
 
 // aboveProtocol are packages below internal that work on requests.
-var aboveProtocol = []string{"internal/security/acl/", "internal/membership/", "internal/nameservers/", "internal/wire/proxyheader/", "internal/wire/request/", "internal/wire/topicsize/"}
+var aboveProtocol = []string{"internal/security/acl/", "internal/cluster/membership/", "internal/cluster/nameservers/", "internal/wire/proxyheader/", "internal/wire/request/", "internal/wire/topicsize/"}
 
 // pure packages decide; they never touch the outside world.
-var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/wire/filter/sql92", "internal/names", "internal/wire/request", "internal/zones"}
+var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/wire/filter/sql92", "internal/names", "internal/wire/request", "internal/cluster/zones"}
 
 var pureMayImport = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "slices", "sort", "strconv", "strings", "time", "unicode", "unicode/utf8",
@@ -190,19 +190,19 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/recovery/") || strings.HasPrefix(s.rel, "internal/forget/") { // a client, for commands
 		allowed = []string{"admin", "client", "remoting", "protocol", "message"}
 	}
-	if strings.HasPrefix(s.rel, "internal/mirror/mirrored/") { // shared with the broker
+	if strings.HasPrefix(s.rel, "internal/cluster/mirrored/") { // shared with the broker
 		allowed = []string{"protocol", "message"}
 	}
 	if slices.ContainsFunc(aboveProtocol, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
 		allowed = []string{"protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/handlers/clustergate/") || strings.HasPrefix(s.rel, "internal/handlers/openports/") ||
-		strings.HasPrefix(s.rel, "internal/addresses/") || strings.HasPrefix(s.rel, "internal/handlers/keyroute/") ||
+		strings.HasPrefix(s.rel, "internal/cluster/addresses/") || strings.HasPrefix(s.rel, "internal/handlers/keyroute/") ||
 		strings.HasPrefix(s.rel, "internal/handlers/diagnostics/") { // shared by servers
 		allowed = []string{"remoting", "protocol"}
 	}
-	if strings.HasPrefix(s.rel, "internal/inventory/") || strings.HasPrefix(s.rel, "internal/operation/") ||
-		strings.HasPrefix(s.rel, "internal/clustersettings/") || strings.HasPrefix(s.rel, "internal/testkit/trunktest/") { // clients below admin
+	if strings.HasPrefix(s.rel, "internal/cluster/inventory/") || strings.HasPrefix(s.rel, "internal/cluster/operation/") ||
+		strings.HasPrefix(s.rel, "internal/cluster/clustersettings/") || strings.HasPrefix(s.rel, "internal/testkit/trunktest/") { // clients below admin
 		allowed = []string{"remoting", "protocol"}
 	}
 	if strings.HasPrefix(s.rel, "internal/testkit/poptest/") { // a consumer for the tests of several layers

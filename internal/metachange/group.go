@@ -7,8 +7,8 @@ import (
 	"maps"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/mirror/mirrored"
-	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/mirrored"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/protocol"
 )
 

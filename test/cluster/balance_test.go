@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )

@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/clusterconfig"
-	"github.com/quorate/quorate/internal/clustersettings"
-	"github.com/quorate/quorate/internal/inventory"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"

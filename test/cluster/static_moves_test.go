@@ -15,9 +15,9 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/operation"
-	"github.com/quorate/quorate/internal/static"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/operation"
+	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/clusterconfig"
-	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/test/cluster"
 )
 

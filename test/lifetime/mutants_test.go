@@ -68,7 +68,7 @@ var growingMutants = map[string]edit{
 // mirrorMutants need a second site.
 var mirrorMutants = map[string]edit{
 	"append at the queue's end":   {"broker/internal/mirror/append.go", "if next != h.From {", "if next < 0 {"},
-	"inventory of stopped groups": {"internal/inventory/inventory.go", "return Complete(ctx, c, registered)", "return registered, nil"},
+	"inventory of stopped groups": {"internal/cluster/inventory/inventory.go", "return Complete(ctx, c, registered)", "return registered, nil"},
 }
 
 const (

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/store/checkpoint"
 )

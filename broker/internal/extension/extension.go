@@ -9,7 +9,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/quorate/quorate/internal/membership"
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/store"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/internal/logread"
-	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/cluster/mirrored"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/broker/internal/feature"
-	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/cluster/mirrored"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"

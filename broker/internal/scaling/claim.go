@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/feature"
 	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/replicagroup"
-	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

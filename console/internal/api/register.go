@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/console/internal/cluster"
 	"github.com/quorate/quorate/console/internal/login"
+	clusteroperation "github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/clusterconfig"
-	clusteroperation "github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -3,9 +3,9 @@ package cluster
 import (
 	"context"
 
-	"github.com/quorate/quorate/internal/inventory"
-	members "github.com/quorate/quorate/internal/membership"
-	"github.com/quorate/quorate/internal/membership/query"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	members "github.com/quorate/quorate/internal/cluster/membership"
+	"github.com/quorate/quorate/internal/cluster/membership/query"
 	"github.com/quorate/quorate/protocol"
 )
 

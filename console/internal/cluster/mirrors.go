@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/quorate/quorate/internal/mirror/mirrored"
+	"github.com/quorate/quorate/internal/cluster/mirrored"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/clusterconfig"
-	"github.com/quorate/quorate/internal/clustersettings"
-	"github.com/quorate/quorate/internal/operation"
 )
 
 // ErrUnconfirmed marks a change of the cluster settings whose risks the caller has not accepted.

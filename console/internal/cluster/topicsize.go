@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/console/internal/cache"
-	"github.com/quorate/quorate/internal/inventory"
+	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/wire/topicsize"
 	"github.com/quorate/quorate/protocol"
 )

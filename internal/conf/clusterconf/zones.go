@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/quorate/quorate/internal/zones"
+	"github.com/quorate/quorate/internal/cluster/zones"
 )
 
 const zoneKey = "zone"

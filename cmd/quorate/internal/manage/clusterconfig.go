@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
+	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/clusterconfig"
-	"github.com/quorate/quorate/internal/clustersettings"
 )
 
 func newClusterConfig() *cobra.Command {

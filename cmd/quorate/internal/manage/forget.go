@@ -11,8 +11,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/forget"
-	"github.com/quorate/quorate/internal/inventory"
 )
 
 func newNodeForget() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/membership"
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/membership"
-	"github.com/quorate/quorate/internal/membership/query"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/membership"
+	"github.com/quorate/quorate/internal/cluster/membership/query"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )

@@ -11,9 +11,9 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/membership"
-	"github.com/quorate/quorate/internal/membership/query"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/membership"
+	"github.com/quorate/quorate/internal/cluster/membership/query"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/protocol"
 )

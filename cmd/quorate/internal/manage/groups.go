@@ -8,8 +8,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/inventory/stopped"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/inventory/stopped"
 	"github.com/quorate/quorate/internal/recovery"
 )
 

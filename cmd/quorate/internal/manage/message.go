@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/operation"
 	"github.com/quorate/quorate/message"
 )
 

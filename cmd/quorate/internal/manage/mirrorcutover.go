@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/mirror"
-	"github.com/quorate/quorate/internal/operation"
 )
 
 func newMirrorCutover() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/mirror"
-	"github.com/quorate/quorate/internal/operation"
 )
 
 func newClusterOperation() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/addresses"
-	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/cluster/addresses"
+	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

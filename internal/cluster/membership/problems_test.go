@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/membership"
+	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 

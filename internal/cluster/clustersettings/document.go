@@ -14,8 +14,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/inventory"
 )
 
 // Namespace has the documents, by cluster name.

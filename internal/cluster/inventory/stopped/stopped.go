@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/quorate/quorate/internal/inventory"
-	"github.com/quorate/quorate/internal/nameservers"
-	"github.com/quorate/quorate/internal/operation"
+	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/protocol"
 )
 
