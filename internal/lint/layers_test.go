@@ -181,13 +181,13 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/objectstore/tiered/") { // restores a store, for brokers and commands
 		allowed = []string{"store", "message", "ha"}
 	}
-	if strings.HasPrefix(s.rel, "internal/mirror/") || strings.HasPrefix(s.rel, "internal/clusterconfig/") { // a client, for commands and the console
+	if strings.HasPrefix(s.rel, "internal/ops/mirror/") || strings.HasPrefix(s.rel, "internal/ops/clusterconfig/") { // a client, for commands and the console
 		allowed = []string{"admin", "remoting", "protocol", "message"}
 	}
-	if strings.HasPrefix(s.rel, "internal/metachange/") || strings.HasPrefix(s.rel, "internal/resources/") { // clients, for commands and the console
+	if strings.HasPrefix(s.rel, "internal/ops/metachange/") || strings.HasPrefix(s.rel, "internal/ops/resources/") { // clients, for commands and the console
 		allowed = []string{"admin", "remoting", "protocol"}
 	}
-	if strings.HasPrefix(s.rel, "internal/recovery/") || strings.HasPrefix(s.rel, "internal/forget/") { // a client, for commands
+	if strings.HasPrefix(s.rel, "internal/ops/recovery/") || strings.HasPrefix(s.rel, "internal/ops/forget/") { // a client, for commands
 		allowed = []string{"admin", "client", "remoting", "protocol", "message"}
 	}
 	if strings.HasPrefix(s.rel, "internal/cluster/mirrored/") { // shared with the broker

@@ -18,7 +18,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/cluster/inventory"
-	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"

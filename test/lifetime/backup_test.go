@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/objectstore/tiered"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/test/cluster"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/clusterconfig"
-	"github.com/quorate/quorate/internal/resources"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/resources"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

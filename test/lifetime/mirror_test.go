@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/mirrored"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

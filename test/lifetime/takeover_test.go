@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
-	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/protocol"
 )
 

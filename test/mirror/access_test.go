@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/cluster"

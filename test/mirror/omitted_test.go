@@ -8,8 +8,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
-	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"

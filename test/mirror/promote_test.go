@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"

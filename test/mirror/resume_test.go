@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/protocol"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/cluster"

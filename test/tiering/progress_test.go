@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/objectstore/bucket"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"

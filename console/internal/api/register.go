@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/console/internal/cluster"
 	"github.com/quorate/quorate/console/internal/login"
 	clusteroperation "github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ops/metachange"
 	"github.com/quorate/quorate/protocol"
 )
 

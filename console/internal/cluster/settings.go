@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
 )
 
 // ErrUnconfirmed marks a change of the cluster settings whose risks the caller has not accepted.

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/console/internal/cache"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/retention"
+	"github.com/quorate/quorate/internal/ops/retention"
 	"github.com/quorate/quorate/protocol"
 )
 

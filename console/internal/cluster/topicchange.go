@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/metachange"
+	"github.com/quorate/quorate/internal/ops/metachange"
 	"github.com/quorate/quorate/protocol"
 )
 

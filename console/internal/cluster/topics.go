@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ops/metachange"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/conf/clusterconf"
+	"github.com/quorate/quorate/internal/ops/clusterconf"
 	"github.com/quorate/quorate/test/process"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 	"github.com/quorate/quorate/internal/security/acl/credfile"
 	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/remoting"

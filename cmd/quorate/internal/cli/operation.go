@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/internal/sys/sandbox"
 )
 

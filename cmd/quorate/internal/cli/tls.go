@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javaconf"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 	"github.com/quorate/quorate/remoting"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/security/acl/plain"
 	"github.com/quorate/quorate/protocol"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
-	"github.com/quorate/quorate/internal/clusterconfig"
-	"github.com/quorate/quorate/internal/resources"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/resources"
 )
 
 const clusterFlagUsage = "the brokerClusterName (default the only one)"

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
 )
 
 func newClusterConfig() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 )
 
 // proxyPortDefault is a proxy's remotingListenPort.

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/inventory"
-	"github.com/quorate/quorate/internal/forget"
+	"github.com/quorate/quorate/internal/ops/forget"
 )
 
 func newNodeForget() *cobra.Command {

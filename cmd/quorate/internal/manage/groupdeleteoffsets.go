@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/inventory"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/cluster/membership/query"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/protocol"
 )
 

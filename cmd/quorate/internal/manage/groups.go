@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/inventory/stopped"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 )
 
 func newClusterGroups() *cobra.Command {

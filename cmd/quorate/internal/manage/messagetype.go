@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ops/metachange"
 	"github.com/quorate/quorate/protocol"
 )
 

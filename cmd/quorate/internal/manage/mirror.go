@@ -12,9 +12,9 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
-	"github.com/quorate/quorate/internal/mirror"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/observe/ratelog"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/internal/sys/systemd"
 	"github.com/quorate/quorate/internal/sys/trim"
 	"github.com/quorate/quorate/protocol"

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
-	"github.com/quorate/quorate/internal/mirror"
+	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/metachange"
+	"github.com/quorate/quorate/internal/ops/metachange"
 )
 
 func modeOf(verb string) metachange.Mode {

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 )
 
 func newClusterReplace() *cobra.Command {

@@ -3,7 +3,7 @@ package manage
 import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/metachange"
+	"github.com/quorate/quorate/internal/ops/metachange"
 )
 
 // withRetention adds --retention to the changes of --attributes.

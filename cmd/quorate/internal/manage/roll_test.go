@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 

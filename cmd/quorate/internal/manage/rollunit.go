@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/conf/clusterconf"
+	"github.com/quorate/quorate/internal/ops/clusterconf"
 )
 
 // unitOf returns the systemd unit of a server. A wrong one would restart another broker of the host, so it fails in doubt.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/retention"
+	"github.com/quorate/quorate/internal/ops/retention"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/metachange"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/ops/metachange"
 )
 
 // addTypeAttributes adds --type and --lite-expiry to the changes of --attributes.

@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/conf/keydoc"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 	"github.com/quorate/quorate/internal/sys/systemd"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/remoting"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/conf/clusterconf"
+	"github.com/quorate/quorate/internal/ops/clusterconf"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 

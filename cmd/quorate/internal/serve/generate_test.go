@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 )
 
 func generateConfig(t *testing.T, words string, more ...string) (code int, output string) {

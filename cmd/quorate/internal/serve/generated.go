@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/conf/clusterconf"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/clusterconf"
+	"github.com/quorate/quorate/internal/ops/contexts"
 )
 
 // generated is the output of config generate.

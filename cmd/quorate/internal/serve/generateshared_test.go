@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/contexts"
+	"github.com/quorate/quorate/internal/ops/contexts"
 	"github.com/quorate/quorate/internal/testkit/testseed"
 )
 

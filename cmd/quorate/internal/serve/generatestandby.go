@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/conf/clusterconf"
+	"github.com/quorate/quorate/internal/ops/clusterconf"
 )
 
 const standbyDirDefault = "quorate-standby"

@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/clusterconfig"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/contexts"
-	"github.com/quorate/quorate/internal/resources"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/contexts"
+	"github.com/quorate/quorate/internal/ops/resources"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

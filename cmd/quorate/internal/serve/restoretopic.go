@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
-	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/ops/recovery"
 )
 
 // restoreTopic is backup restore --topic.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/conf/units"
-	"github.com/quorate/quorate/internal/metachange"
+	"github.com/quorate/quorate/internal/ops/metachange"
 )
 
 type quota = admin.Quota

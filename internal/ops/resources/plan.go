@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/clusterconfig"
-	"github.com/quorate/quorate/internal/metachange"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/metachange"
 )
 
 // Resource names a topic, group, user, quota or setting.

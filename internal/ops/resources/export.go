@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
 )
 
 // Export returns a cluster's resources as a file, without system topics, default values and passwords. It fails unless it can read

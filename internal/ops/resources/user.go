@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/metachange"
+	"github.com/quorate/quorate/internal/ops/metachange"
 	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/protocol"
 )
 
