@@ -5,7 +5,7 @@ import (
 	"path"
 
 	"github.com/quorate/quorate/broker/internal/access"
-	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/internal/vfs"

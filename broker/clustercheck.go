@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/quorate/quorate/broker/internal/replicagroup"
+import "github.com/quorate/quorate/broker/internal/state/replicagroup"
 
 // Copies returns how a replica fetches each state that has a Copier.
 func (b *Broker) Copies() map[string]replicagroup.Copy {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/deletion"
-	"github.com/quorate/quorate/broker/internal/feature"
-	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/state/feature"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/topic"
 	systemnames "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"

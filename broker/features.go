@@ -3,7 +3,7 @@ package broker
 import (
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/replication"

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/handlers/diagnostics"
 	"github.com/quorate/quorate/internal/handlers/keyroute"

@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/state/feature"
 )
 
 // asMaster implements replicagroup.Master.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/memlog"
+	"github.com/quorate/quorate/broker/internal/testkit/memlog"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"

@@ -15,10 +15,10 @@ import (
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/changelog"
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/broker/internal/peerlog"
 	"github.com/quorate/quorate/broker/internal/rejoin"
+	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/conf/preflight"

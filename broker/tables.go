@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/changelog"
+	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

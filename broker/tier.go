@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/sendgate"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"

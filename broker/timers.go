@@ -3,7 +3,7 @@ package broker
 import (
 	"net/netip"
 
-	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/broker/internal/timer"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/extension"
-	"github.com/quorate/quorate/broker/internal/paging"
 	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorate/quorate/broker/internal/logread"
-	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/state/logread"
+	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )

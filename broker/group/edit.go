@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/changelog"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/changelog"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/storage/journal"
 	"github.com/quorate/quorate/protocol"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/changelog"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/changelog"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"

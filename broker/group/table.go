@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/changelog"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/changelog"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"

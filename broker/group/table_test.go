@@ -14,8 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/broker/internal/memlog"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/paging"
+	"github.com/quorate/quorate/broker/internal/testkit/memlog"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/broker/internal/changelog"
-	"github.com/quorate/quorate/broker/internal/rig"
+	"github.com/quorate/quorate/broker/internal/state/changelog"
+	"github.com/quorate/quorate/broker/internal/testkit/rig"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/names"

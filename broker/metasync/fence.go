@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/quorate/quorate/broker/internal/changelog"
+	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/protocol"
 )
 

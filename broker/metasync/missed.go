@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/changelog"
+	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/memlog"
+	"github.com/quorate/quorate/broker/internal/testkit/memlog"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/observe/exporter"

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/internal/extension"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 )
 
 // LMQs keeps the consumer offsets of LMQs, which are too many for the table.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/parked"
-	"github.com/quorate/quorate/broker/internal/rig"
+	"github.com/quorate/quorate/broker/internal/testkit/rig"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"

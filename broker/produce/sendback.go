@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/extension"
-	"github.com/quorate/quorate/broker/internal/lookup"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/cluster/membership"

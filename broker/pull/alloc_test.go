@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/broker/internal/rig"
+	"github.com/quorate/quorate/broker/internal/testkit/rig"
 )
 
 // The whole broker side of a pull of 32 messages, from the request to the socket.

@@ -3,7 +3,7 @@ package pull_test
 import (
 	"testing"
 
-	"github.com/quorate/quorate/broker/internal/rig"
+	"github.com/quorate/quorate/broker/internal/testkit/rig"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"

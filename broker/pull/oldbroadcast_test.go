@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/broker/internal/rig"
+	"github.com/quorate/quorate/broker/internal/testkit/rig"
 	"github.com/quorate/quorate/protocol"
 )
 

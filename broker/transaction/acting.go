@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/message"

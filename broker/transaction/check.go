@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/logread"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

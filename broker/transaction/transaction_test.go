@@ -16,7 +16,7 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/delay"
-	"github.com/quorate/quorate/broker/internal/memlog"
+	"github.com/quorate/quorate/broker/internal/testkit/memlog"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/testkit/synctest"

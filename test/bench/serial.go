@@ -38,7 +38,7 @@ var (
 		{"checkpoints", "store.(*Store).runKeeper"},
 	}
 	timerStage = serialStage{"timer delivery", "broker/internal/timer.(*Timers).deliver"}
-	popStage   = serialStage{"POP lock", "broker/internal/staged.(*Journal).Locked"}
+	popStage   = serialStage{"POP lock", "broker/internal/state/staged.(*Journal).Locked"}
 	// readerStage is serial for each connection only.
 	readerStage = serialStage{"connection's reader", "remoting.(*Conn).serve"}
 )

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/broker/internal/state/replicagroup"
 	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/security/acl/audit"

@@ -3,7 +3,7 @@ package dedup
 import (
 	"strconv"
 
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

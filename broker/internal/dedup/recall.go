@@ -3,7 +3,7 @@ package dedup
 import (
 	"hash/maphash"
 
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/message"
 )

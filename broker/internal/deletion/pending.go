@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/broker/internal/state/replicagroup"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"

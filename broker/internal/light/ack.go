@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

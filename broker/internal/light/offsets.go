@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/rewind"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/rewind"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/observe/ratelog"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/delay"
-	"github.com/quorate/quorate/broker/internal/feature"
-	"github.com/quorate/quorate/broker/internal/paging"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/feature"
+	"github.com/quorate/quorate/broker/internal/state/paging"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"

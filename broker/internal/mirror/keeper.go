@@ -12,10 +12,10 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/broker/internal/logread"
-	"github.com/quorate/quorate/broker/internal/replicagroup"
 	"github.com/quorate/quorate/broker/internal/sendgate"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/logread"
+	"github.com/quorate/quorate/broker/internal/state/replicagroup"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/register"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/delay"
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
 	"github.com/quorate/quorate/internal/names"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"

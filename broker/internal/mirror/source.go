@@ -3,7 +3,7 @@ package mirror
 import (
 	"context"
 
-	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

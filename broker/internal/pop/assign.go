@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/lookup"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/lookup"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/names"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/message"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/message"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/message"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/logread"
-	"github.com/quorate/quorate/broker/internal/lookup"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/logread"
+	"github.com/quorate/quorate/broker/internal/state/lookup"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"

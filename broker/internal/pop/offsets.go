@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/offset"
 )
 

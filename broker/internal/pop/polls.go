@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"

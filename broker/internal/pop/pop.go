@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/lookup"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/lookup"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/lookup"
+	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/storage/lightqueue"

@@ -11,9 +11,9 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/archive"
 	"github.com/quorate/quorate/broker/internal/limit"
-	"github.com/quorate/quorate/broker/internal/logread"
 	"github.com/quorate/quorate/broker/internal/parked"
-	"github.com/quorate/quorate/broker/internal/staged"
+	"github.com/quorate/quorate/broker/internal/state/logread"
+	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/lifecycle"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/protocol"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"

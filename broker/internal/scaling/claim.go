@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/feature"
-	"github.com/quorate/quorate/broker/internal/paging"
-	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/broker/internal/state/feature"
+	"github.com/quorate/quorate/broker/internal/state/paging"
+	"github.com/quorate/quorate/broker/internal/state/replicagroup"
 	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/feature"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/feature"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/message"

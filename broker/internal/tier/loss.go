@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/paging"
+	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/replicagroup"
+	"github.com/quorate/quorate/broker/internal/state/replicagroup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/broker/internal/limit"
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"

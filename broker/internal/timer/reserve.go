@@ -3,7 +3,7 @@ package timer
 import (
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/segment"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/logread"
+	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

@@ -5,7 +5,7 @@ package replicagroup
 import (
 	"context"
 
-	"github.com/quorate/quorate/broker/internal/feature"
+	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/protocol"
 )
 
