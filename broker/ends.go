@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/ends"
+	"github.com/quorate/quorate/broker/internal/heal/ends"
 )
 
 // membersWait bounds the wait for the NameServers' first list of the replica group.

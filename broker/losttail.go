@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/broker/internal/peerlog"
-	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/rewind"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	system "github.com/quorate/quorate/internal/names"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/authority"
-	"github.com/quorate/quorate/broker/internal/peerlog"
-	"github.com/quorate/quorate/broker/internal/rejoin"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/rejoin"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"

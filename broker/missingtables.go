@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/logid"
-	"github.com/quorate/quorate/broker/internal/rejoin"
+	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/heal/rejoin"
 	"github.com/quorate/quorate/internal/storage/filesum"
 )
 

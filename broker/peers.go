@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/quorate/quorate/broker/internal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/internal/observe/condition"
 )
 

@@ -15,9 +15,9 @@ import (
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/logid"
-	"github.com/quorate/quorate/broker/internal/peerlog"
-	"github.com/quorate/quorate/broker/internal/rejoin"
+	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/rejoin"
 	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/broker/metasync"
 	"github.com/quorate/quorate/broker/topic"

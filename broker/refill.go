@@ -1,6 +1,6 @@
 package broker
 
-import "github.com/quorate/quorate/broker/internal/refill"
+import "github.com/quorate/quorate/broker/internal/heal/refill"
 
 // openRefill precedes the first request, because consumers must wait for messages that a peer may have.
 func (b *Broker) openRefill() {

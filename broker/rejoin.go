@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/authority"
-	"github.com/quorate/quorate/broker/internal/logid"
-	"github.com/quorate/quorate/broker/internal/rejoin"
+	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/heal/rejoin"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/sys/oserr"

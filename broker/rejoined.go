@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/quorate/quorate/broker/internal/rejoin"
+	"github.com/quorate/quorate/broker/internal/heal/rejoin"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/condition"
 )

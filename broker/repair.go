@@ -3,7 +3,7 @@ package broker
 import (
 	"strconv"
 
-	"github.com/quorate/quorate/broker/internal/repair"
+	"github.com/quorate/quorate/broker/internal/heal/repair"
 	"github.com/quorate/quorate/broker/metrics"
 )
 

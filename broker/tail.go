@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/logid"
-	"github.com/quorate/quorate/broker/internal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/quorate/quorate/broker/internal/survey"
+	"github.com/quorate/quorate/broker/internal/heal/survey"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"

@@ -30,7 +30,7 @@ type edit struct{ file, old, new string }
 // mutants undo one fix each.
 var mutants = map[string]edit{
 	"queue ends":              {"store/floors.go", "return end, begin > 0 && last <= begin", "return end, begin < 0 && last <= begin"},
-	"log identity":            {"broker/internal/logid/verify.go", "\tif g.empty() {", "\tif true {"},
+	"log identity":            {"broker/internal/heal/logid/verify.go", "\tif g.empty() {", "\tif true {"},
 	"proof of leadership":     {"broker/write/proof.go", "return p.cfg.StillLeads != nil && term.EarlyElection()", "return false && term.EarlyElection()"},
 	"ordered deletions":       {"broker/deletions.go", "{ return b.authority == nil && b.role.Replica() }", "{ return true }"},
 	"live state in retention": {"broker/retention.go", "case forced || err != nil || n == 0:", "case true:"},
@@ -121,7 +121,7 @@ var ordinaryMutants = map[string]struct {
 	rule string
 	edit edit
 }{
-	"wait only for files that fit": {deliveryRule, edit{"broker/internal/refill/refill.go", "case !fits || !k.deps.Fetch", "case !k.deps.Fetch"}},
+	"wait only for files that fit": {deliveryRule, edit{"broker/internal/heal/refill/refill.go", "case !fits || !k.deps.Fetch", "case !k.deps.Fetch"}},
 	"power cut without a loss":     {positionRule, edit{"broker/losttail.go", "r.PowerLoss && (!r.FlushedReads ||", "r.PowerLoss && (true ||"}},
 	"offsets before a switchover":  {repeatRule, edit{"broker/authority/drain.go", "due := k.term != nil && k.introduces()", "due := false"}},
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/rewind"
+	"github.com/quorate/quorate/broker/internal/heal/rewind"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/lifecycle"

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/logid"
+	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
 	"github.com/quorate/quorate/internal/objectstore/tiered"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/store"
 )
 
