@@ -19,9 +19,9 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/internal/deliver/parked"
+	"github.com/quorate/quorate/broker/internal/deliver/timer"
 	"github.com/quorate/quorate/broker/internal/heal/wallclock"
-	"github.com/quorate/quorate/broker/internal/parked"
-	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"

@@ -35,8 +35,8 @@ var mutants = map[string]edit{
 	"ordered deletions":       {"broker/deletions.go", "{ return b.authority == nil && b.role.Replica() }", "{ return true }"},
 	"live state in retention": {"broker/retention.go", "case forced || err != nil || n == 0:", "case true:"},
 	"reserve for retention":   {"broker/retention.go", "return b.store.Reserve(sum)", "return nil"},
-	"open orderly message":    {"broker/internal/pop/orderly.go", "}); count <= 0 {", "}); count <= batchMax {"},
-	"refused orderly pop":     {"broker/internal/pop/orderly.go", "d.VisibleAt, d.Suspend = popTime, true", "d.Suspend = false"},
+	"open orderly message":    {"broker/internal/deliver/pop/orderly.go", "}); count <= 0 {", "}); count <= batchMax {"},
+	"refused orderly pop":     {"broker/internal/deliver/pop/orderly.go", "d.VisibleAt, d.Suspend = popTime, true", "d.Suspend = false"},
 
 	"copy of static mappings": {"broker/topic/static.go", "return c, c.Mapping.Validate()", "return c.withoutMapping(), nil"},
 	"copy of lite positions":  {lightScanFile, "return take(Change{Kind: SetPosition,", "return true || take(Change{Kind: SetPosition,"},

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/timer/dueindex"
+	"github.com/quorate/quorate/broker/internal/deliver/timer/dueindex"
 )
 
 // bypassMarksMax bounds the marks for single topics, because every index lookup searches them.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/quorate/quorate/broker/internal/deliver/timer/dueindex"
 	"github.com/quorate/quorate/broker/internal/state/logread"
-	"github.com/quorate/quorate/broker/internal/timer/dueindex"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

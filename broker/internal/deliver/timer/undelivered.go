@@ -1,6 +1,6 @@
 package timer
 
-import "github.com/quorate/quorate/broker/internal/timer/dueindex"
+import "github.com/quorate/quorate/broker/internal/deliver/timer/dueindex"
 
 // Undelivered estimates the pending timers; the count is 0 only if there is none. It leaves out those of deleted topics, which are
 // dropped when they are due. due is the next delivery in ms, if it is known.

@@ -3,7 +3,7 @@ package timer
 import (
 	"errors"
 
-	"github.com/quorate/quorate/broker/internal/timer/dueindex"
+	"github.com/quorate/quorate/broker/internal/deliver/timer/dueindex"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/store"
 )

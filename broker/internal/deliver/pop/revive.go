@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/deliver/parked"
 	"github.com/quorate/quorate/broker/internal/limit"
-	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/internal/tombstone"

@@ -3,8 +3,8 @@ package dedup
 import (
 	"hash/maphash"
 
+	"github.com/quorate/quorate/broker/internal/deliver/timer"
 	"github.com/quorate/quorate/broker/internal/state/logread"
-	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/message"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/timer/dueindex"
+	"github.com/quorate/quorate/broker/internal/deliver/timer/dueindex"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/watermark"
 )

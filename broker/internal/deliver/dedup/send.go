@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/deliver/timer"
 	"github.com/quorate/quorate/broker/internal/state/logread"
-	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/quorate/quorate/broker/internal/deliver/filtered"
 	"github.com/quorate/quorate/broker/internal/extension"
-	"github.com/quorate/quorate/broker/internal/filtered"
 	"github.com/quorate/quorate/broker/offset"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/broker/delay"
-	"github.com/quorate/quorate/broker/internal/timer"
+	"github.com/quorate/quorate/broker/internal/deliver/timer"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/message"
 )

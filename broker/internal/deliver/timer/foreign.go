@@ -1,7 +1,7 @@
 package timer
 
 import (
-	"github.com/quorate/quorate/broker/internal/timer/dueindex"
+	"github.com/quorate/quorate/broker/internal/deliver/timer/dueindex"
 	"github.com/quorate/quorate/message"
 )
 

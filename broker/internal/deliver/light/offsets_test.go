@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/broker/internal/light"
+	"github.com/quorate/quorate/broker/internal/deliver/light"
 	"github.com/quorate/quorate/broker/internal/testkit/rig"
 	"github.com/quorate/quorate/replication"
 )

@@ -6,7 +6,7 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/quorate/quorate/broker/internal/timer/dueindex"
+	"github.com/quorate/quorate/broker/internal/deliver/timer/dueindex"
 )
 
 // RocketMQ's timer files. See docs/development/formats/timers.md.
