@@ -4,9 +4,9 @@ import (
 	"net/netip"
 	"path"
 
-	"github.com/quorate/quorate/broker/internal/access"
+	"github.com/quorate/quorate/broker/internal/control/access"
+	"github.com/quorate/quorate/broker/internal/control/users"
 	"github.com/quorate/quorate/broker/internal/state/feature"
-	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/internal/vfs"
 )

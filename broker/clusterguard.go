@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/quorate/quorate/broker/internal/sendgate"
+	"github.com/quorate/quorate/broker/internal/control/sendgate"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/condition"

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/deletion"
+	"github.com/quorate/quorate/broker/internal/control/deletion"
 	"github.com/quorate/quorate/broker/internal/deliver/pop"
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/broker/internal/state/paging"

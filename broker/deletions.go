@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/deletion"
+	"github.com/quorate/quorate/broker/internal/control/deletion"
 	"github.com/quorate/quorate/broker/internal/deliver/pop"
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/internal/state/replicagroup"

@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"github.com/quorate/quorate/broker/internal/users"
+	"github.com/quorate/quorate/broker/internal/control/users"
 )
 
 // RefusesUnsupported reports whether unsupported RocketMQ settings or state would stop a start on the store as it is now,

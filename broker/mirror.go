@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/quorate/quorate/broker/internal/mirror"
+	"github.com/quorate/quorate/broker/internal/backup/mirror"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
 )
 

@@ -4,7 +4,7 @@ import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/resolve"
+	"github.com/quorate/quorate/broker/internal/control/resolve"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/ops"
 	"github.com/quorate/quorate/broker/topic"

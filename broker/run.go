@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/authority"
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/produce"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"

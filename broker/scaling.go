@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/quorate/quorate/broker/internal/scaling"
+	"github.com/quorate/quorate/broker/internal/control/scaling"
 	"github.com/quorate/quorate/broker/topic"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"maps"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	system "github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -11,11 +11,11 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/broker/internal/control/quota"
 	"github.com/quorate/quorate/broker/internal/deliver/logical"
 	"github.com/quorate/quorate/broker/internal/deliver/rebalance"
 	"github.com/quorate/quorate/broker/internal/heal/rewind"
 	"github.com/quorate/quorate/broker/internal/limit"
-	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/internal/wire/filter"

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/deliver/light"
 	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/state/lookup"

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/internal/wire/filter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"

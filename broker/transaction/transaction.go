@@ -19,10 +19,10 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/delay"
+	"github.com/quorate/quorate/broker/internal/control/tombstone"
 	"github.com/quorate/quorate/broker/internal/deliver/parked"
 	"github.com/quorate/quorate/broker/internal/deliver/timer"
 	"github.com/quorate/quorate/broker/internal/heal/wallclock"
-	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/watermark"

@@ -43,9 +43,9 @@ var mutants = map[string]edit{
 	"copy of lite heads":      {lightScanFile, "return take(Change{Kind: SetEnd,", "return true || take(Change{Kind: SetEnd,"},
 
 	"copy of quotas":            {"broker/states.go", "table: &metasync.Source{Request: &protocol.ListQuotasRequest{}, Paged: true, Optional: true, Table: b.quotas},", ""},
-	"replicated quota change":   {"broker/internal/quota/handlers.go", "return old, changed, h.Master.Replicate(ctx, false)", "return old, changed, nil"},
-	"copy of the scaling state": {"broker/internal/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},
-	"replicated scaling change": {"broker/internal/scaling/keeper.go", "k.Master.Replicate(ctx, true); err != nil", "ctx.Err(); err != nil"},
+	"replicated quota change":   {"broker/internal/control/quota/handlers.go", "return old, changed, h.Master.Replicate(ctx, false)", "return old, changed, nil"},
+	"copy of the scaling state": {"broker/internal/control/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},
+	"replicated scaling change": {"broker/internal/control/scaling/keeper.go", "k.Master.Replicate(ctx, true); err != nil", "ctx.Err(); err != nil"},
 }
 
 // unaskedDeletion has retention delete the first CommitLog file without a cause. The messages that it loses look expired.
@@ -54,27 +54,27 @@ var unaskedDeletion = edit{"store/retention.go", "decide(now, use.most(), manual
 
 // growingMutants need a second replica group.
 var growingMutants = map[string]edit{
-	"sends to a retiring group":  {"broker/internal/sendgate/sendgate.go", "s.Mode == protocol.ScalingRetiring || ", ""},
-	"retry at a retiring group":  {"broker/internal/sendgate/sendgate.go", "return r.retries", "return r.sends"},
-	"retirement awaits timers":   {"broker/internal/scaling/waits.go", "if timers > 0 {", "if timers < 0 {"},
-	"retirement awaits delays":   {"broker/internal/scaling/waits.go", "if delayed > 0 {", "if delayed < 0 {"},
-	"retirement awaits backlogs": {"broker/internal/scaling/waits.go", "waits = append(waits, k.lagWaits(groups, c.Name, k.ends(c))...)", ""},
-	"retirement awaits commits":  {"broker/internal/scaling/waits.go", "case n > 0:", "case n < 0:"},
-	"pause awaits consumers":     {"broker/internal/scaling/pause.go", "(p.Reverted || k.caughtUp(next, online, name, c))", "true"},
-	"pause awaits routes":        {"broker/internal/scaling/state.go", "routeLifetime = 40 * time.Second", "routeLifetime = time.Second"},
-	"pause awaits other groups":  {"broker/internal/scaling/pause.go", "!paused || p.Ready && peer.status.Replicated {", "!paused || p.Ready || true {"},
+	"sends to a retiring group":  {"broker/internal/control/sendgate/sendgate.go", "s.Mode == protocol.ScalingRetiring || ", ""},
+	"retry at a retiring group":  {"broker/internal/control/sendgate/sendgate.go", "return r.retries", "return r.sends"},
+	"retirement awaits timers":   {"broker/internal/control/scaling/waits.go", "if timers > 0 {", "if timers < 0 {"},
+	"retirement awaits delays":   {"broker/internal/control/scaling/waits.go", "if delayed > 0 {", "if delayed < 0 {"},
+	"retirement awaits backlogs": {"broker/internal/control/scaling/waits.go", "waits = append(waits, k.lagWaits(groups, c.Name, k.ends(c))...)", ""},
+	"retirement awaits commits":  {"broker/internal/control/scaling/waits.go", "case n > 0:", "case n < 0:"},
+	"pause awaits consumers":     {"broker/internal/control/scaling/pause.go", "(p.Reverted || k.caughtUp(next, online, name, c))", "true"},
+	"pause awaits routes":        {"broker/internal/control/scaling/state.go", "routeLifetime = 40 * time.Second", "routeLifetime = time.Second"},
+	"pause awaits other groups":  {"broker/internal/control/scaling/pause.go", "!paused || p.Ready && peer.status.Replicated {", "!paused || p.Ready || true {"},
 }
 
 // mirrorMutants need a second site.
 var mirrorMutants = map[string]edit{
-	"append at the queue's end":   {"broker/internal/mirror/append.go", "if next != h.From {", "if next < 0 {"},
+	"append at the queue's end":   {"broker/internal/backup/mirror/append.go", "if next != h.From {", "if next < 0 {"},
 	"inventory of stopped groups": {"internal/cluster/inventory/inventory.go", "return Complete(ctx, c, registered)", "return registered, nil"},
 }
 
 const (
 	lightScanFile = "internal/storage/lightqueue/scan.go"
-	catalogFile   = "broker/internal/tier/catalog.go"
-	sweepFile     = "broker/internal/tier/sweep.go"
+	catalogFile   = "broker/internal/backup/tier/catalog.go"
+	sweepFile     = "broker/internal/backup/tier/sweep.go"
 )
 
 // bucketMutants need a bucket. Some undo several safeguards that stand in for each other.
@@ -90,17 +90,17 @@ var bucketMutants = map[string][]edit{
 		{sweepFile, "return m.deps.Broker.Prove(ctx)", "return nil"},
 	},
 	"retention awaits the archive": {
-		{"broker/internal/tier/missing.go", "if t.unarchived() < end {", "if false {"},
+		{"broker/internal/backup/tier/missing.go", "if t.unarchived() < end {", "if false {"},
 	},
-	"check before a local deletion": {{"broker/internal/tier/missing.go", "if f == nil || !t.cfg.On() {", "if true {"}},
+	"check before a local deletion": {{"broker/internal/backup/tier/missing.go", "if f == nil || !t.cfg.On() {", "if true {"}},
 	"restore points hold objects":   {{sweepFile, "needed := m == nil || lists(m, o.Name)", "needed := m == nil"}},
 	"mark of a drill":               {{"internal/objectstore/tiered/restore.go", "r.LogEnd, r.Drill; r.Drill {", "r.LogEnd, false; false {"}},
-	"superseded piece goes last": {{"broker/internal/tier/backup.go", "\t\t\tif err := m.put(ctx, backupAttempts, p.Name(),", `for _, old := range replaced { _ = m.bucket.Delete(ctx, old.Name()) }
+	"superseded piece goes last": {{"broker/internal/backup/tier/backup.go", "\t\t\tif err := m.put(ctx, backupAttempts, p.Name(),", `for _, old := range replaced { _ = m.bucket.Delete(ctx, old.Name()) }
 			if err := m.put(ctx, backupAttempts, p.Name(),`}},
 	"repair of lost pieces":        {{sweepFile, "s.repairLog(ctx), ", ""}},
-	"generation of a restore":      {{"broker/internal/tier/claim.go", "case other == w || other.Before(w):", "case other == w || other.Before(w) || other.Generation() > w.Generation():"}},
-	"empty store on a used prefix": {{"broker/internal/tier/tier.go", "case len(all) > 0:", "case len(all) < 0:"}},
-	"retention of a topic":         {{"broker/internal/tier/retention.go", "hours := m.retention(c, name)\n", "hours := m.live.Load().ReservedHours\n"}},
+	"generation of a restore":      {{"broker/internal/backup/tier/claim.go", "case other == w || other.Before(w):", "case other == w || other.Before(w) || other.Generation() > w.Generation():"}},
+	"empty store on a used prefix": {{"broker/internal/backup/tier/tier.go", "case len(all) > 0:", "case len(all) < 0:"}},
+	"retention of a topic":         {{"broker/internal/backup/tier/retention.go", "hours := m.retention(c, name)\n", "hours := m.live.Load().ReservedHours\n"}},
 }
 
 // sickMutants undo a mechanism that withstands one faulty host. TestSickHost must catch each with the faults named here.

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
+	"github.com/quorate/quorate/broker/internal/control/quota"
 	"github.com/quorate/quorate/broker/internal/heal/rewind"
-	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/meter"

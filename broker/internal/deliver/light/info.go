@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/archive"
-	"github.com/quorate/quorate/broker/internal/quota"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
+	"github.com/quorate/quorate/broker/internal/control/quota"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/protocol"

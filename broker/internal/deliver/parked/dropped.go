@@ -3,7 +3,7 @@ package parked
 import (
 	"errors"
 
-	"github.com/quorate/quorate/broker/internal/tombstone"
+	"github.com/quorate/quorate/broker/internal/control/tombstone"
 )
 
 // Dropped reports whether err says that the destination of a stored message was deleted, and then counts the message. It is

@@ -17,10 +17,10 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
+	"github.com/quorate/quorate/broker/internal/control/quota"
 	"github.com/quorate/quorate/broker/internal/deliver/light"
 	"github.com/quorate/quorate/broker/internal/deliver/parked"
-	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"

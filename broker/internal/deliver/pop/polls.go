@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/cluster/membership"

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"

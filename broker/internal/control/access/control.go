@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
+	"github.com/quorate/quorate/broker/internal/control/users"
 	"github.com/quorate/quorate/broker/internal/state/replicagroup"
-	"github.com/quorate/quorate/broker/internal/users"
 	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/internal/security/acl/plain"

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/replicagroup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/quorate/quorate/broker/internal/users"
+	"github.com/quorate/quorate/broker/internal/control/users"
 	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/internal/vfs"

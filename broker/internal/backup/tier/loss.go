@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/protocol"

@@ -12,8 +12,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/broker/internal/control/sendgate"
 	"github.com/quorate/quorate/broker/internal/deliver/timer"
-	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/internal/state/replicagroup"
 	"github.com/quorate/quorate/broker/internal/state/staged"

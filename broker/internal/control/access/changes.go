@@ -5,7 +5,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/quorate/quorate/broker/internal/users"
+	"github.com/quorate/quorate/broker/internal/control/users"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/protocol"

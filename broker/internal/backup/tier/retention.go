@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/archive"
+	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/protocol"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/broker/internal/users"
+	"github.com/quorate/quorate/broker/internal/control/users"
 	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/internal/vfs"
