@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
@@ -90,7 +90,7 @@ func throughRestore(g *replicaGroup, row derivedRow) int64 {
 	opened, end := time.Now().UnixMilli(), g.logEnd()
 	objects := g.cfg.Tier.Bucket.Replacement
 	g.await("the backup", func() bool {
-		report, err := tiered.Verify(g.Context(), objects, tiered.Options{})
+		report, err := backupformat.Verify(g.Context(), objects, backupformat.Options{})
 		return err == nil && report.BackupTime > opened && report.LogEnd >= end
 	})
 	g.requireFilesAreClassified()
@@ -98,7 +98,7 @@ func throughRestore(g *replicaGroup, row derivedRow) int64 {
 	g.forget()
 	m := g.addMember()
 	files := store.Config{RootDir: g.cfg.Store.RootDir, FS: m.disk, CommitLogFileSize: g.cfg.Store.CommitLogFileSize}
-	_, err := tiered.Restore(g.Context(), objects, files, tiered.Options{})
+	_, err := backupformat.Restore(g.Context(), objects, files, backupformat.Options{})
 	require.NoError(g, err)
 	g.boot(m)
 	g.settle()

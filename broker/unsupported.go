@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/heal/survey"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 )
@@ -17,7 +17,7 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	}
 	files := b.cfg.survey(cfg)
 	files.Logger = b.deps.Logger.With("component", "store") // not rate-limited: every finding is logged
-	if err := tiered.CheckRestored(files.FS, cfg.RootDir); err != nil {
+	if err := backupformat.CheckRestored(files.FS, cfg.RootDir); err != nil {
 		return nil, err
 	}
 	first, err := files.Check()

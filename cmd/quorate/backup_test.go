@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/segment"
 )
@@ -115,7 +115,7 @@ func TestADrillReadsEveryTopicAndCleansUp(t *testing.T) {
 	require.Contains(t, b.backup(cli.ExitOK, "drill", "--dir", dir), "nothing is missing")
 	b.Await(cli.ExitOK, "backup status", " ok ")
 
-	require.NoError(t, os.RemoveAll(filepath.Join(b.objects, "g", tiered.ArchiveDir)))
+	require.NoError(t, os.RemoveAll(filepath.Join(b.objects, "g", backupformat.ArchiveDir)))
 	require.Contains(t, b.backup(cli.ExitFailed, "drill", "--dir", dir), "topic orders cannot be read")
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
@@ -127,7 +127,7 @@ func TestALostArchiveFailsARestoreAndCanBeGivenUp(t *testing.T) {
 	b.archiveOrders()
 	b.OK("backup now")
 	b.Await(cli.ExitOK, "backup accept-loss g", "nothing to give up")
-	require.NoError(t, os.RemoveAll(filepath.Join(b.objects, "g", tiered.ArchiveDir)))
+	require.NoError(t, os.RemoveAll(filepath.Join(b.objects, "g", backupformat.ArchiveDir)))
 	b.backup(cli.ExitFailed, "ls")
 	printed := b.backup(cli.ExitFailed, "restore", "--yes")
 	require.Contains(t, printed, "quorate backup accept-loss g")

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -72,7 +72,7 @@ func TestBackupIsVerifiedAndRestored(t *testing.T) {
 	c.Await(cli.ExitOK, "cluster health")
 	require.NoError(t, n.Stop())
 
-	manifests := filepath.Join(objects, "g", tiered.ManifestDir)
+	manifests := filepath.Join(objects, "g", backupformat.ManifestDir)
 	require.NoError(t, filepath.WalkDir(objects, func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || filepath.Dir(name) == manifests {
 			return err

@@ -178,7 +178,7 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/storage/logsum/") { // verifies records, for the store and replication
 		allowed = []string{"message"}
 	}
-	if strings.HasPrefix(s.rel, "internal/objectstore/tiered/") { // restores a store, for brokers and commands
+	if strings.HasPrefix(s.rel, "internal/objectstore/backupformat/") { // restores a store, for brokers and commands
 		allowed = []string{"store", "message", "ha"}
 	}
 	if strings.HasPrefix(s.rel, "internal/ops/mirror/") || strings.HasPrefix(s.rel, "internal/ops/clusterconfig/") { // a client, for commands and the console

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
@@ -68,7 +68,7 @@ var _ = register(func(w *world) []action {
 	}
 })
 
-func (b *backups) manifest() (m *tiered.Manifest) {
+func (b *backups) manifest() (m *backupformat.Manifest) {
 	b.storage.locked(func() { m = b.storage.newestManifest() })
 	return m
 }
@@ -90,7 +90,7 @@ func (b *backups) await() bool {
 	return !b.failed()
 }
 
-func (b *backups) checkCovers(m *tiered.Manifest, t time.Time) {
+func (b *backups) checkCovers(m *backupformat.Manifest, t time.Time) {
 	var end int64
 	b.ledger.update(func() { end = b.ledger.endAt(t) })
 	if m == nil {
@@ -103,9 +103,9 @@ func (b *backups) checkCovers(m *tiered.Manifest, t time.Time) {
 // compareLog compares the backup with the files that the master has.
 func (b *backups) compareLog() {
 	var objects *membucket.Bucket
-	var m *tiered.Manifest
+	var m *backupformat.Manifest
 	b.storage.locked(func() { objects, m = b.storage.objects.Clone(), b.storage.newestManifest() })
-	chain, err := tiered.Chain(b.Context(), objects, m.Spans)
+	chain, err := backupformat.Chain(b.Context(), objects, m.Spans)
 	require.NoError(b, err)
 	for _, link := range chain {
 		begin := link.From / logFileBytes * logFileBytes
@@ -129,7 +129,7 @@ func (b *backups) loseObject(r *rand.Rand) bool {
 	s, begin, lost := b.storage, logBegin(b.member(b.master())), ""
 	s.locked(func() {
 		m := s.newestManifest()
-		chain, err := tiered.Chain(b.Context(), s.objects, m.Spans)
+		chain, err := backupformat.Chain(b.Context(), s.objects, m.Spans)
 		require.NoError(b, err)
 		lost = pick(r, m.Name, pick(r, chain...).Piece.Name())
 		if local := m.Catalog.After(begin); len(local) > 0 && r.IntN(2) == 0 {
@@ -204,7 +204,7 @@ func (b *backups) empty(*rand.Rand) bool {
 	if b.notef("accepted the loss of %d files: %s", loss.Files, result(err)); err != nil || loss.Files > gone {
 		b.violate("no file is deleted before its objects are seen", "%d files are lost instead of %d: %s", loss.Files, gone, result(err))
 	}
-	return b.awaitRepair(tiered.ManifestDir)
+	return b.awaitRepair(backupformat.ManifestDir)
 }
 
 func (b *backups) acceptLoss() (protocol.ArchiveLoss, error) {
@@ -225,12 +225,12 @@ func (b *backups) startDrill(r *rand.Rand) bool {
 		return false
 	}
 	objects, disk := b.storage.objects.Clone(), newDisk()
-	all, err := tiered.List(b.Context(), objects)
+	all, err := backupformat.List(b.Context(), objects)
 	require.NoError(b, err)
-	if all = slices.DeleteFunc(all, func(p tiered.Listed) bool { return p.Damage != "" }); len(all) == 0 {
+	if all = slices.DeleteFunc(all, func(p backupformat.Listed) bool { return p.Damage != "" }); len(all) == 0 {
 		return false
 	}
-	if _, err := tiered.Restore(b.Context(), objects, storeOn(disk), tiered.Options{Manifest: pick(r, all...).Name, Drill: true}); err != nil {
+	if _, err := backupformat.Restore(b.Context(), objects, storeOn(disk), backupformat.Options{Manifest: pick(r, all...).Name, Drill: true}); err != nil {
 		b.violate(restoreRule, "drill: %v", err)
 		return false
 	}
@@ -245,12 +245,12 @@ func storeOn(disk vfs.FS) store.Config {
 // awaitRepair waits until the newest manifest is whole again.
 func (b *backups) awaitRepair(lost string) bool {
 	s, missing := b.storage, ""
-	piece, isPiece := tiered.ParsePiece(lost) // until a manifest needs all of it, a shorter one may stand in
+	piece, isPiece := backupformat.ParsePiece(lost) // until a manifest needs all of it, a shorter one may stand in
 	if !poll(recoveryTime, func() bool {
 		s.guard.Lock()
 		defer s.guard.Unlock()
 		m := s.newestManifest()
-		if missing = s.missing(m); strings.HasPrefix(lost, tiered.ManifestDir) && (m == nil || m.Name < lost) || isPiece && m.End < piece.To {
+		if missing = s.missing(m); strings.HasPrefix(lost, backupformat.ManifestDir) && (m == nil || m.Name < lost) || isPiece && m.End < piece.To {
 			missing = lost
 		}
 		s.damaged = missing != ""
@@ -268,7 +268,7 @@ func (b *backups) restore(r *rand.Rand) bool {
 	if leader == nil || b.mode.mayBeClosed() || !b.await() {
 		return false
 	}
-	var o tiered.Options
+	var o backupformat.Options
 	if r.IntN(2) == 0 {
 		// Killing another broker of its host resets the master's connections, and it is unlisted until it registers again.
 		if !poll(recoveryTime, func() bool { _, err := b.operator().Master(b.Context()); return err == nil }) {
@@ -315,24 +315,24 @@ func (b *backups) sendUntilDisaster(r *rand.Rand) {
 }
 
 // restoreInto may find a stale store there: one that it must refuse, or a part of the restore of another state.
-func (b *backups) restoreInto(r *rand.Rand, first *cluster.Node, o tiered.Options) bool {
+func (b *backups) restoreInto(r *rand.Rand, first *cluster.Node, o backupformat.Options) bool {
 	objects := b.storage.objects.Clone()
-	var m *tiered.Manifest
-	o.Chosen = func(report tiered.Report) (err error) {
-		m, err = tiered.ReadManifest(b.Context(), objects, objects.Objects(report.Manifest)[0])
+	var m *backupformat.Manifest
+	o.Chosen = func(report backupformat.Report) (err error) {
+		m, err = backupformat.ReadManifest(b.Context(), objects, objects.Objects(report.Manifest)[0])
 		return err
 	}
-	if _, err := tiered.Restore(b.Context(), objects, storeOn(b.copyOf(b.former)), o); err == nil || m == nil {
+	if _, err := backupformat.Restore(b.Context(), objects, storeOn(b.copyOf(b.former)), o); err == nil || m == nil {
 		b.violate(restoreRule, "over the old master's store: %s", result(err))
 		return false
 	}
 	b.checkCovers(m, time.UnixMilli(m.Time).Add(-b.ledger.skew/2))
-	stale := b.unfinished != nil && tiered.CheckRestored(b.unfinished, storeDir) != nil
+	stale := b.unfinished != nil && backupformat.CheckRestored(b.unfinished, storeDir) != nil
 	if stale {
 		first.Disk, b.unfinished = b.copyOf(b.unfinished), nil
 	}
 	restore := func() error {
-		_, err := tiered.Restore(b.Context(), objects, storeOn(first.Disk), o)
+		_, err := backupformat.Restore(b.Context(), objects, storeOn(first.Disk), o)
 		return err
 	}
 	err := restore()
@@ -356,7 +356,7 @@ func (b *backups) restoreInto(r *rand.Rand, first *cluster.Node, o tiered.Option
 func (b *backups) interrupt(r *rand.Rand, n *cluster.Node) bool {
 	whole := diskOf(n)
 	cut := whole.Crash(r.IntN(whole.Ops()), func() bool { return r.IntN(2) == 0 })
-	if tiered.CheckRestored(cut, storeDir) == nil { // before its first step, or after its last
+	if backupformat.CheckRestored(cut, storeDir) == nil { // before its first step, or after its last
 		return false
 	}
 	n.Disk = cut
@@ -409,9 +409,9 @@ func (b *backups) removeURL(r *rand.Rand) bool {
 	}
 	n := b.member(b.master())
 	b.collect(n)
-	content, err := vfs.ReadFile(n.Disk, storeDir+"/config/"+tiered.CatalogName)
+	content, err := vfs.ReadFile(n.Disk, storeDir+"/config/"+backupformat.CatalogName)
 	require.NoError(b, err)
-	catalog, err := tiered.DecodeCatalog(content)
+	catalog, err := backupformat.DecodeCatalog(content)
 	require.NoError(b, err)
 	if len(catalog.Files) > 0 { // the last one may have expired meanwhile
 		n.Keys["tieredStoreUrl"] = ""

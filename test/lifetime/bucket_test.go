@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -76,7 +76,7 @@ type storage struct {
 	faults    []*bucketFault
 	late      []lateCall
 	checksums map[string]uint32 // of every object that ever existed
-	newest    *tiered.Manifest
+	newest    *backupformat.Manifest
 	damaged   bool // by the test, and not repaired yet
 	deletions int  // of archive objects
 	// full counts the quotas in force. Until the next whole manifest after one, short says that deletion may have gone first.
@@ -153,7 +153,7 @@ func (s *storage) fillUp(r *rand.Rand) bool {
 func (s *storage) lose(prefix string) {
 	s.damaged = true
 	s.objects.Empty(prefix)
-	for _, o := range s.objects.Objects(tiered.PointDir) {
+	for _, o := range s.objects.Objects(backupformat.PointDir) {
 		s.doubtful[o.Name] = true
 	}
 }
@@ -239,7 +239,7 @@ func (s *storage) decide(host string, c membucket.Call) (_ *bucketFault, latency
 		} else if writes && f.symptom == lateness {
 			s.doubtful[c.Name] = true
 			s.late = append(s.late, lateCall{c, time.Now().Add(upTo(s.random, pick(s.random, 10*time.Second, 2*time.Minute)))})
-		} else if c.Method == deleteMethod && f.symptom == refusal && strings.HasPrefix(c.Name, tiered.PointDir) {
+		} else if c.Method == deleteMethod && f.symptom == refusal && strings.HasPrefix(c.Name, backupformat.PointDir) {
 			s.notef("refused delete of %s", c.Name)
 			s.doubtful[c.Name] = true
 		}
@@ -285,7 +285,7 @@ func (b checkedBucket) Put(ctx context.Context, name string, content []byte) err
 	b.checksums[name] = sum
 	b.doubtful[name] = b.doubtful[name] || b.damaged || b.short
 	err := b.Bucket.Put(ctx, name, content)
-	if strings.HasPrefix(name, tiered.ManifestDir) {
+	if strings.HasPrefix(name, backupformat.ManifestDir) {
 		b.checkListed("put of " + name)
 	}
 	return err
@@ -294,7 +294,7 @@ func (b checkedBucket) Put(ctx context.Context, name string, content []byte) err
 func (b checkedBucket) Delete(ctx context.Context, name string) error {
 	b.guard.Lock()
 	defer b.guard.Unlock()
-	if strings.HasPrefix(name, tiered.ArchiveDir) {
+	if strings.HasPrefix(name, backupformat.ArchiveDir) {
 		b.deletions++
 	}
 	err := b.Bucket.Delete(ctx, name)
@@ -303,14 +303,14 @@ func (b checkedBucket) Delete(ctx context.Context, name string) error {
 }
 
 // newestManifest requires guard. It returns nil if there is none.
-func (s *storage) newestManifest() *tiered.Manifest {
-	all := s.objects.Objects(tiered.ManifestDir)
+func (s *storage) newestManifest() *backupformat.Manifest {
+	all := s.objects.Objects(backupformat.ManifestDir)
 	if len(all) == 0 {
 		return nil
 	}
 	if last := all[len(all)-1]; s.newest == nil || s.newest.Name != last.Name {
 		var err error
-		if s.newest, err = tiered.ReadManifest(context.Background(), s.objects, last); err != nil {
+		if s.newest, err = backupformat.ReadManifest(context.Background(), s.objects, last); err != nil {
 			s.violate(intactRule, "%v", err)
 		}
 	}
@@ -330,7 +330,7 @@ func (s *storage) checkListed(after string) {
 }
 
 // missing describes something that a manifest lists and the bucket lacks, or returns "".
-func (s *storage) missing(m *tiered.Manifest) string {
+func (s *storage) missing(m *backupformat.Manifest) string {
 	if m == nil {
 		return ""
 	}
@@ -341,8 +341,8 @@ func (s *storage) missing(m *tiered.Manifest) string {
 			}
 		}
 	}
-	chain, _ := tiered.Chain(context.Background(), s.objects, m.Spans) // this bucket does not fail
-	for _, gap := range tiered.Gaps(tiered.Covered(chain), m.Begin, m.End) {
+	chain, _ := backupformat.Chain(context.Background(), s.objects, m.Spans) // this bucket does not fail
+	for _, gap := range backupformat.Gaps(backupformat.Covered(chain), m.Begin, m.End) {
 		return fmt.Sprintf("the log from offset %d to %d", gap.From, gap.To)
 	}
 	return ""
@@ -353,8 +353,8 @@ func (s *storage) verify() {
 	var objects *membucket.Bucket
 	var excused bool
 	s.locked(func() { objects, excused = s.objects.Clone(), s.short || s.damaged })
-	report, err := tiered.Verify(s.Context(), objects, tiered.Options{})
-	if err != nil && !errors.Is(err, tiered.ErrNoManifest) || len(report.Damage) > 0 && !excused {
+	report, err := backupformat.Verify(s.Context(), objects, backupformat.Options{})
+	if err != nil && !errors.Is(err, backupformat.ErrNoManifest) || len(report.Damage) > 0 && !excused {
 		s.violate(intactRule, "%s: %s, %q", report.Manifest, result(err), report.Damage)
 	}
 }
@@ -366,7 +366,7 @@ func (s *storage) checkPoints() {
 	}
 	s.guard.Lock()
 	defer s.guard.Unlock()
-	all, err := tiered.List(s.Context(), s.objects)
+	all, err := backupformat.List(s.Context(), s.objects)
 	counts := tally{}
 	for _, p := range all {
 		if !p.Point {

@@ -94,7 +94,7 @@ var bucketMutants = map[string][]edit{
 	},
 	"check before a local deletion": {{"broker/internal/backup/tier/missing.go", "if f == nil || !t.cfg.On() {", "if true {"}},
 	"restore points hold objects":   {{sweepFile, "needed := m == nil || lists(m, o.Name)", "needed := m == nil"}},
-	"mark of a drill":               {{"internal/objectstore/tiered/restore.go", "r.LogEnd, r.Drill; r.Drill {", "r.LogEnd, false; false {"}},
+	"mark of a drill":               {{"internal/objectstore/backupformat/restore.go", "r.LogEnd, r.Drill; r.Drill {", "r.LogEnd, false; false {"}},
 	"superseded piece goes last": {{"broker/internal/backup/tier/backup.go", "\t\t\tif err := m.put(ctx, backupAttempts, p.Name(),", `for _, old := range replaced { _ = m.bucket.Delete(ctx, old.Name()) }
 			if err := m.put(ctx, backupAttempts, p.Name(),`}},
 	"repair of lost pieces":        {{sweepFile, "s.repairLog(ctx), ", ""}},

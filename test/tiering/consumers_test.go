@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -85,15 +85,15 @@ func (s *site) buffering(buffer protocol.ProcessQueueInfo) *remoting.Client {
 }
 
 // point stores a restore point, and returns the options that select it.
-func (s *site) point() tiered.Options {
+func (s *site) point() backupformat.Options {
 	_, err := s.group("g").BackUpNow(s.Context())
 	require.NoError(s, err)
 	all := s.listPoints()
-	return tiered.Options{Manifest: all[len(all)-1].Name}
+	return backupformat.Options{Manifest: all[len(all)-1].Name}
 }
 
 // returnTo replaces a static master with a restored one.
-func (s *site) returnTo(o tiered.Options) {
+func (s *site) returnTo(o backupformat.Options) {
 	s.master.Stop()
 	s.master = s.restore(o)
 	s.master.Start()
@@ -108,7 +108,7 @@ func TestRunningConsumersSkipNothingAfterARestore(t *testing.T) {
 				s.OK(s.ask(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: "known", Topic: "T", CommitOffset: 20}, nil))
 				s.awaitBackup()
 				s.destroy()
-				s.master = s.restore(tiered.Options{})
+				s.master = s.restore(backupformat.Options{})
 				if s.master.Start(); name == "elected" {
 					s.newBroker().Start()
 					s.findMaster()
@@ -139,7 +139,7 @@ func TestEveryKindOfConsumerIsMovedBackFromALostTail(t *testing.T) {
 	for name, meanwhile := range map[string]func(*site){
 		"at once":               func(*site) {},
 		"after a restart":       func(s *site) { s.master.Stop(); s.master.Start() },
-		"after another restore": func(s *site) { s.returnTo(tiered.Options{}) },
+		"after another restore": func(s *site) { s.returnTo(backupformat.Options{}) },
 		"after retention":       (*site).expire,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -418,7 +418,7 @@ func TestRestoringATopicRefusesToSkipMoreThanItHas(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, points())
 		s.sendMany("T", "a", 20)
-		r := recovery.Resend{Group: s.group("g"), Topic: "T", Target: "copy", Sent: 21, Confirm: func(_ tiered.Report, _ string, warnings []string) error {
+		r := recovery.Resend{Group: s.group("g"), Topic: "T", Target: "copy", Sent: 21, Confirm: func(_ backupformat.Report, _ string, warnings []string) error {
 			require.Len(t, warnings, 1, "no interrupted run has created the target")
 			return nil
 		}}

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store/segment"
@@ -66,7 +66,7 @@ func TestABackupWithACorruptRecordIsReportedAndRestored(t *testing.T) {
 		s.destroy()
 
 		s.master = s.newBroker()
-		report, err := tiered.Restore(t.Context(), s.objects, storeOf(s.master), tiered.Options{})
+		report, err := backupformat.Restore(t.Context(), s.objects, storeOf(s.master), backupformat.Options{})
 		require.NoError(t, err)
 		require.Len(t, report.Damage, 1)
 		s.master.Start()
@@ -127,7 +127,7 @@ func TestReadsOfTheArchiveWaitForTheRepairOfACatalogRecord(t *testing.T) {
 		cluster.Wait(t, func() bool { return s.Status(0).InSyncSlaveNums == 1 })
 		ids := s.sendMany("T", "a", 10)
 		s.expire()
-		const snapshot = "config/" + tiered.CatalogName
+		const snapshot = "config/" + backupformat.CatalogName
 		older := s.master.ReadFile(snapshot)
 		name := "commitlog/" + segment.Name(s.roll())
 		cluster.Wait(t, func() bool { return bytes.Contains(s.master.ReadFile(name), []byte(names.Tier)) })

@@ -7,13 +7,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
 func TestAConsumerCrossesAnAcceptedLossInOneMove(t *testing.T) {
-	const size = 4 * tiered.BlockBytes
+	const size = 4 * backupformat.BlockBytes
 	for name, lost := range map[string][]int{"one file": {1}, "two files": {1, 2}, "up to the local log": {2, 3}} {
 		t.Run(name, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -40,7 +40,9 @@ func TestAnEmptiedPrefixIsFilledAgainOrReported(t *testing.T) {
 					s.awaitError("has none of the")
 					return
 				}
-				cluster.Wait(s, func() bool { return len(s.objects.Objects(tiered.ManifestDir)) > 0 && s.status().UnarchivedBytes == 0 })
+				cluster.Wait(s, func() bool {
+					return len(s.objects.Objects(backupformat.ManifestDir)) > 0 && s.status().UnarchivedBytes == 0
+				})
 				s.awaitBackup()
 				s.requireIntact()
 			})

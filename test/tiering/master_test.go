@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/test/cluster"
@@ -26,7 +26,7 @@ func TestAFailedManifestIsRepeatedWhileTheReplicaIsAway(t *testing.T) {
 		s.putTopic("T", 1, "")
 		s.awaitBackup()
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if c.Method == put && strings.HasPrefix(c.Name, tiered.ManifestDir) {
+			if c.Method == put && strings.HasPrefix(c.Name, backupformat.ManifestDir) {
 				return errDown
 			}
 			return c.Do()

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/message"
@@ -19,19 +19,19 @@ import (
 )
 
 // listPoints requires that every one is whole.
-func (s *site) listPoints() []tiered.Listed {
-	all, err := tiered.List(s.Context(), s.objects.Clone())
+func (s *site) listPoints() []backupformat.Listed {
+	all, err := backupformat.List(s.Context(), s.objects.Clone())
 	require.NoError(s, err)
 	for _, p := range all {
 		require.Empty(s, p.Damage, p.Name)
 	}
-	return slices.DeleteFunc(all, func(p tiered.Listed) bool { return !p.Point })
+	return slices.DeleteFunc(all, func(p backupformat.Listed) bool { return !p.Point })
 }
 
 // resend is quorate backup restore --topic. It returns the number of messages.
 func (s *site) resend(r recovery.Resend, at time.Time) int64 {
-	r.Group, r.Confirm = s.group("g"), func(tiered.Report, string, []string) error { return nil }
-	report, err := r.Run(s.Context(), s.objects, tiered.Options{At: at})
+	r.Group, r.Confirm = s.group("g"), func(backupformat.Report, string, []string) error { return nil }
+	report, err := r.Run(s.Context(), s.objects, backupformat.Options{At: at})
 	require.NoError(s, err)
 	require.Empty(s, report.Damage)
 	time.Sleep(time.Second)
@@ -89,7 +89,7 @@ func TestAGroupReturnsToARestorePoint(t *testing.T) {
 		s.age(0)
 		s.destroy()
 
-		s.restore(tiered.Options{At: before, Chosen: func(r tiered.Report) error {
+		s.restore(backupformat.Options{At: before, Chosen: func(r backupformat.Report) error {
 			require.Greater(t, r.NewerTime, r.BackupTime)
 			require.Positive(t, r.NewerBytes)
 			return nil
@@ -150,7 +150,7 @@ func TestAReplacedMasterStartsNoRestorePointAndConfirmsNoBackup(t *testing.T) {
 	for _, c := range []struct {
 		stalled, hours string
 		pointArrives   bool
-	}{{tiered.LogDir, "24", false}, {tiered.PointDir, "24", true}, {tiered.LogDir, "0", false}} {
+	}{{backupformat.LogDir, "24", false}, {backupformat.PointDir, "24", true}, {backupformat.LogDir, "0", false}} {
 		t.Run(c.stalled+c.hours, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 				s := lone(rig, cluster.Keys{"tieredStoreBackupIntervalMillis": never, "tieredStoreDeleteFileInterval": never, "tieredStoreRestorePointHours": c.hours})
@@ -171,14 +171,14 @@ func TestAReplacedMasterStartsNoRestorePointAndConfirmsNoBackup(t *testing.T) {
 					failed <- err
 				}()
 				<-reached
-				successor := s.restore(tiered.Options{})
+				successor := s.restore(backupformat.Options{})
 				successor.Keys["namesrvAddr"] = rig.StartNameServer(nil).Addr()
 				successor.Start()
 				time.Sleep(5 * time.Second)
-				before := len(s.objects.Objects(tiered.PointDir))
+				before := len(s.objects.Objects(backupformat.PointDir))
 				close(release)
 				require.ErrorContains(t, <-failed, "restored elsewhere")
-				require.Equal(t, c.pointArrives, len(s.objects.Objects(tiered.PointDir)) > before)
+				require.Equal(t, c.pointArrives, len(s.objects.Objects(backupformat.PointDir)) > before)
 			})
 		})
 	}
@@ -190,7 +190,7 @@ func TestABackupOnRequestFailsIfTheBucketIsEmptiedMeanwhile(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		s.sendMany("T", "a", 3)
 		s.inject(func(_ context.Context, call membucket.Call) error {
-			if call.Method == "put" && strings.HasPrefix(call.Name, tiered.PointDir) { //nolint:usestdlibvars // not an HTTP method
+			if call.Method == "put" && strings.HasPrefix(call.Name, backupformat.PointDir) { //nolint:usestdlibvars // not an HTTP method
 				s.inject(nil)
 				defer s.objects.Empty("")
 			}
@@ -200,7 +200,7 @@ func TestABackupOnRequestFailsIfTheBucketIsEmptiedMeanwhile(t *testing.T) {
 		require.ErrorContains(t, err, "emptied during the backup")
 		_, err = s.group("g").BackUpNow(t.Context())
 		require.NoError(t, err)
-		require.NotEmpty(t, s.objects.Objects(tiered.LogDir))
+		require.NotEmpty(t, s.objects.Objects(backupformat.LogDir))
 	})
 }
 
@@ -219,7 +219,7 @@ func TestACleanStopMakesALastBackup(t *testing.T) {
 						n.Stop()
 					}
 					s.master.Stop()
-					drill := s.restore(tiered.Options{Drill: true})
+					drill := s.restore(backupformat.Options{Drill: true})
 					drill.Keys = maps.Clone(s.keys)
 					drill.Start()
 					require.Len(t, s.readAt(drill, "T", 0, "*"), 100)
@@ -251,11 +251,11 @@ func TestADamagedNewestManifestIsListed(t *testing.T) {
 		s.master.Stop()
 		newest := s.requireIntact().Manifest
 		s.objects.FlipBit(newest, 20)
-		all, err := tiered.List(t.Context(), s.objects)
+		all, err := backupformat.List(t.Context(), s.objects)
 		require.NoError(t, err)
 		require.Equal(t, newest, all[len(all)-1].Name)
 		require.NotEmpty(t, all[len(all)-1].Damage)
-		_, err = tiered.Verify(t.Context(), s.objects, tiered.Options{At: time.Now().Add(time.Minute)})
+		_, err = backupformat.Verify(t.Context(), s.objects, backupformat.Options{At: time.Now().Add(time.Minute)})
 		require.ErrorContains(t, err, "is damaged")
 	})
 }
@@ -291,7 +291,7 @@ func TestTheLastBackupHasItsTopicsAlthoughASendIsUnconfirmed(t *testing.T) {
 		require.NotZero(t, s.try("T", 0, "unconfirmed").Code)
 		s.master.Stop()
 		require.Contains(t, s.master.Log(), "with earlier consumer offsets")
-		drill := s.restore(tiered.Options{Drill: true})
+		drill := s.restore(backupformat.Options{Drill: true})
 		drill.Keys = maps.Clone(s.keys)
 		drill.Keys["brokerRole"], drill.Keys["inSyncReplicas"] = "ASYNC_MASTER", "1"
 		drill.Start()
@@ -332,10 +332,10 @@ func TestTheLastBackupIsListedAlthoughItHasThePointsTime(t *testing.T) {
 		s.master.Stop()
 		require.Contains(t, s.master.Log(), "with earlier topics")
 
-		last, err := tiered.Verify(t.Context(), s.objects, tiered.Options{At: time.Now()})
+		last, err := backupformat.Verify(t.Context(), s.objects, backupformat.Options{At: time.Now()})
 		require.NoError(t, err)
 		require.Greater(t, last.LogEnd, point.LogEnd)
-		older, err := tiered.Verify(t.Context(), s.objects, tiered.Options{Manifest: point.Name})
+		older, err := backupformat.Verify(t.Context(), s.objects, backupformat.Options{Manifest: point.Name})
 		require.NoError(t, err)
 		require.Equal(t, last.LogEnd-point.LogEnd, older.NewerBytes)
 	})
@@ -346,7 +346,7 @@ func TestABackupOnRequestOrAtAStopChecksTheBucket(t *testing.T) {
 		s := lone(rig, cluster.Keys{"tieredStoreDeleteFileInterval": never})
 		s.sendMany("T", "a", 100)
 		time.Sleep(2 * time.Minute)
-		s.objects.Empty(tiered.LogDir)
+		s.objects.Empty(backupformat.LogDir)
 		_, err := s.group("g").BackUpNow(t.Context())
 		require.NoError(t, err)
 		s.requireIntact()
@@ -357,7 +357,7 @@ func TestABackupOnRequestOrAtAStopChecksTheBucket(t *testing.T) {
 		s.age(0)
 		s.requireIntact()
 
-		s.objects.Empty(tiered.LogDir)
+		s.objects.Empty(backupformat.LogDir)
 		s.master.Stop()
 		s.requireIntact()
 	})
@@ -370,7 +370,7 @@ func TestTheLastBackupOutlastsABurstOfErrors(t *testing.T) {
 		s.inject(refuse)
 		ids := s.sendMany("T", "a", 5)
 		time.AfterFunc(2*time.Second, func() { s.inject(nil) })
-		s.returnTo(tiered.Options{})
+		s.returnTo(backupformat.Options{})
 		require.Equal(t, ids, s.read("T", 0))
 	})
 }

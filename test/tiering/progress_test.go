@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/protocol"
@@ -80,7 +80,7 @@ func TestAFlakyBucketGetsEachObjectOnce(t *testing.T) {
 		s := lone(rig, nil)
 		var puts atomic.Int64
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if c.Method == put && strings.HasPrefix(c.Name, tiered.ArchiveDir) && puts.Add(1)%4 > 1 { // a file takes three
+			if c.Method == put && strings.HasPrefix(c.Name, backupformat.ArchiveDir) && puts.Add(1)%4 > 1 { // a file takes three
 				return errDown
 			}
 			return c.Do()
@@ -99,7 +99,7 @@ func TestRefusedDeletionsStopNeitherTheBackupNorOtherDeletions(t *testing.T) {
 		s.expire()
 		locked := s.dataObjects()[0]
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if c.Method == remove && (c.Name == locked || !strings.HasPrefix(c.Name, tiered.ArchiveDir)) {
+			if c.Method == remove && (c.Name == locked || !strings.HasPrefix(c.Name, backupformat.ArchiveDir)) {
 				return errDown
 			}
 			return c.Do()
@@ -187,7 +187,7 @@ func TestAShortIndexIsDamageThatHidesNoOther(t *testing.T) {
 		data := s.dataObjects()
 		s.objects.Shorten(path.Dir(data[len(data)/2]) + "/index")
 		s.objects.Empty(data[len(data)-1])
-		report, err := tiered.Verify(t.Context(), s.objects, tiered.Options{})
+		report, err := backupformat.Verify(t.Context(), s.objects, backupformat.Options{})
 		require.NoError(t, err)
 		require.Len(t, report.Damage, 2)
 		s.master.Start()
@@ -201,7 +201,7 @@ func TestASlowLogIsUploadedAboutTwice(t *testing.T) {
 		s := lone(rig, cluster.Keys{"mappedFileSizeCommitLog": "8388608", "tieredStoreBackupIntervalMillis": "10000", "tieredStoreDeleteFileInterval": never})
 		var uploaded atomic.Int64
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if p, isPiece := tiered.ParsePiece(c.Name); isPiece && c.Method == put {
+			if p, isPiece := backupformat.ParsePiece(c.Name); isPiece && c.Method == put {
 				uploaded.Add(p.Size())
 			}
 			return c.Do()
@@ -213,7 +213,7 @@ func TestASlowLogIsUploadedAboutTwice(t *testing.T) {
 		}
 		t.Logf("%.2f bytes of log are put for each byte sent", float64(uploaded.Load())/(sent*1000))
 		require.Less(t, uploaded.Load(), int64(3*sent*1000))
-		require.Less(t, len(s.objects.Objects(tiered.LogDir)), 100)
+		require.Less(t, len(s.objects.Objects(backupformat.LogDir)), 100)
 		s.requireIntact()
 	})
 }
@@ -237,7 +237,7 @@ func TestAFullBucketFreesItselfPastALockedRestorePoint(t *testing.T) {
 		s.age(0)
 		s.awaitBackup()
 
-		all, err := tiered.List(t.Context(), s.objects.Clone())
+		all, err := backupformat.List(t.Context(), s.objects.Clone())
 		require.NoError(t, err)
 		require.Equal(t, locked, all[0].Name)
 		require.NotEmpty(t, all[0].Damage, "the point has lost its objects")
@@ -255,11 +255,11 @@ func TestAFullBucketKeepsTheLogThatARestoreHasReplaced(t *testing.T) {
 		s.sendMany("T", "later", 100)
 		s.master.Stop()
 		replaced := s.requireIntact()
-		s.master = s.restore(tiered.Options{At: before})
+		s.master = s.restore(backupformat.Options{At: before})
 		s.objects.Limit(0)
 		s.master.Start()
 		s.age(0)
-		report, err := tiered.Verify(t.Context(), s.objects, tiered.Options{Manifest: replaced.Manifest})
+		report, err := backupformat.Verify(t.Context(), s.objects, backupformat.Options{Manifest: replaced.Manifest})
 		require.NoError(t, err)
 		require.Empty(t, report.Damage)
 		s.objects.Limit(fileBytes) // less than a second copy of the log
@@ -291,7 +291,7 @@ func TestAFullBucketKeepsTheObjectsOfThePointJustRestored(t *testing.T) {
 		s.expire()
 		s.sendMany("T", "new", 1)
 		time.Sleep(10 * time.Minute)
-		report, err := tiered.Verify(t.Context(), s.objects, restored)
+		report, err := backupformat.Verify(t.Context(), s.objects, restored)
 		require.NoError(t, err)
 		require.Empty(t, report.Damage)
 	})
@@ -311,7 +311,7 @@ func TestAnEmptiedBucketIsFilledAlthoughEveryRoundFails(t *testing.T) {
 		})
 		s.objects.Empty("")
 		s.sendMany("T", "b", 1)
-		cluster.Wait(t, func() bool { return len(s.objects.Objects(tiered.ManifestDir)) > 0 })
+		cluster.Wait(t, func() bool { return len(s.objects.Objects(backupformat.ManifestDir)) > 0 })
 		s.requireIntact()
 	})
 }

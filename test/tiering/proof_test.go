@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/testkit/fstest"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
@@ -39,7 +39,7 @@ func (s *site) requireOwnLogPrevails(shared []string) {
 	require.Equal(s, before, s.objects.Objects(""))
 	require.Equal(s, ids, s.read("T", 0))
 
-	s.objects.Empty(tiered.ManifestDir) // the remedy that the error names
+	s.objects.Empty(backupformat.ManifestDir) // the remedy that the error names
 	s.expire()
 	s.age(0)
 	require.Equal(s, ids, s.read("T", 0))
@@ -151,7 +151,7 @@ func TestADrillsStoreNeverWrites(t *testing.T) {
 		s := lone(rig, nil)
 		ids := s.sendMany("T", "a", 70)
 		s.awaitBackup()
-		drill := s.restore(tiered.Options{Drill: true})
+		drill := s.restore(backupformat.Options{Drill: true})
 		ids = append(ids, s.sendMany("T", "b", 70)...)
 		s.expire()
 		drill.Keys["namesrvAddr"] = rig.StartNameServer(nil).Addr()
@@ -176,7 +176,7 @@ func TestAReplacedMasterRefusesSendsAndDoesNotRegister(t *testing.T) {
 				if old == "restarted" {
 					s.master.Stop()
 				}
-				restored := s.restore(tiered.Options{})
+				restored := s.restore(backupformat.Options{})
 				restored.Keys["namesrvAddr"] = rig.StartNameServer(nil).Addr()
 				restored.Start()
 				if time.Sleep(30 * time.Second); old == "restarted" {
@@ -242,7 +242,7 @@ func TestAReplicaThatHasOnlyTheLogContinuesARestoredGroup(t *testing.T) {
 		ids := s.sendMany("T", "a", 20)
 		s.awaitBackup()
 		replica.Stop()
-		s.returnTo(tiered.Options{})
+		s.returnTo(backupformat.Options{})
 		s.awaitBackup() // it takes the bucket over without a write quorum
 		s.equip(1, replica)
 		replica.Start()
@@ -253,7 +253,7 @@ func TestAReplicaThatHasOnlyTheLogContinuesARestoredGroup(t *testing.T) {
 		entries, err := replica.Disk.ReadDir(storeDir + "/config")
 		require.NoError(t, err)
 		for _, e := range entries { // as before its first copy of the catalog
-			if strings.HasPrefix(e.Name, tiered.CatalogName) {
+			if strings.HasPrefix(e.Name, backupformat.CatalogName) {
 				require.NoError(t, replica.Disk.Remove(storeDir+"/config/"+e.Name))
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -44,7 +44,7 @@ type audience struct {
 	queue    string
 	members  []*member
 	sent     int
-	lastSave *tiered.Options
+	lastSave *backupformat.Options
 }
 
 func TestRandomConsumersSkipNothing(t *testing.T) {

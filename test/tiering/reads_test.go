@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/testkit/poptest"
 	"github.com/quorate/quorate/message"
@@ -157,7 +157,7 @@ func TestAFailedReadKeepsTheOffset(t *testing.T) {
 				require.Equal(t, ids[100:], s.read("T", 100), name)
 			}
 			s.inject(nil)
-			time.Sleep(tiered.CallTimeout)
+			time.Sleep(backupformat.CallTimeout)
 			require.Equal(t, ids, s.read("T", 0), name)
 		}
 		popped, err := s.popper("T").Pop(1, time.Minute, 0)
@@ -218,7 +218,7 @@ func TestCostsDoNotGrowWithTheQueues(t *testing.T) {
 				}
 				require.Greater(t, delivered, int64(90<<10))
 				directories := int64(0)
-				for _, o := range s.objects.Objects(tiered.ArchiveDir) {
+				for _, o := range s.objects.Objects(backupformat.ArchiveDir) {
 					if strings.HasSuffix(o.Name, "/index") {
 						directories += o.Size
 					}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -30,7 +30,7 @@ func TestRefillDoesNotRevivePiecesThatAreBeingDeleted(t *testing.T) {
 		var mu sync.Mutex
 		var late []membucket.Call
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if c.Method != remove || !strings.HasPrefix(c.Name, tiered.LogDir) {
+			if c.Method != remove || !strings.HasPrefix(c.Name, backupformat.LogDir) {
 				return c.Do()
 			}
 			mu.Lock()

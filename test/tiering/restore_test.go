@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/testkit/poptest"
 	"github.com/quorate/quorate/internal/vfs"
@@ -78,7 +78,7 @@ func restoresEveryState(t *testing.T, rig *cluster.Cluster, newControllers bool)
 		rig.Controllers()[0].Stop()
 		s.Nodes[0].Keys["controllerAddr"] = rig.StartControllers(1, nil)[0].Addr()
 	}
-	s.restore(tiered.Options{}).Start()
+	s.restore(backupformat.Options{}).Start()
 	s.newBroker().Start()
 	s.findMaster()
 	s.failOverToNewReplica()
@@ -119,19 +119,19 @@ func restoresEveryState(t *testing.T, rig *cluster.Cluster, newControllers bool)
 }
 
 // A new file in config/ must join the backup or this list.
-var notBackedUp = regexp.MustCompile(`\.(bak|copy|journal|sum)$|^(aclKeys|events|consumerOrderInfo|` + strings.TrimSuffix(tiered.CatalogName, ".json") +
+var notBackedUp = regexp.MustCompile(`\.(bak|copy|journal|sum)$|^(aclKeys|events|consumerOrderInfo|` + strings.TrimSuffix(backupformat.CatalogName, ".json") +
 	`)\.json$|^(timercheck|timermetrics|transactionMetrics)$`)
 
 func (s *site) requireEveryFileIsClassified() {
-	all, err := tiered.Manifests(s.Context(), s.objects)
+	all, err := backupformat.Manifests(s.Context(), s.objects)
 	require.NoError(s, err)
-	m, err := tiered.ReadManifest(s.Context(), s.objects, all[len(all)-1])
+	m, err := backupformat.ReadManifest(s.Context(), s.objects, all[len(all)-1])
 	require.NoError(s, err)
 	files, err := s.master.Disk.ReadDir(storeDir + "/config")
 	require.NoError(s, err)
 	for _, f := range files {
 		require.NotEqual(s, notBackedUp.MatchString(f.Name), m.Files["config/"+f.Name] != nil, f.Name)
-		require.NotEqual(s, notBackedUp.MatchString(f.Name), slices.Contains(tiered.MetadataFiles, f.Name), f.Name)
+		require.NotEqual(s, notBackedUp.MatchString(f.Name), slices.Contains(backupformat.MetadataFiles, f.Name), f.Name)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestAcknowledgedMessagesAreBackedUpWhileTheReplicaIsAway(t *testing.T) {
 		require.NotZero(t, s.try("T", 0, "unconfirmed").Code)
 		s.awaitError("backup: the CommitLog is not confirmed")
 		s.destroy()
-		s.master = s.restore(tiered.Options{})
+		s.master = s.restore(backupformat.Options{})
 		s.master.Start()
 		s.newBroker().Start()
 		s.findMaster()
@@ -191,7 +191,7 @@ func TestAnEmptyStoreDoesNotLeadOverABackup(t *testing.T) {
 				}
 				require.Equal(t, before, s.objects.Objects(""))
 
-				_, err := tiered.Restore(t.Context(), s.objects, storeOf(s.master), tiered.Options{}) // over what that start left
+				_, err := backupformat.Restore(t.Context(), s.objects, storeOf(s.master), backupformat.Options{}) // over what that start left
 				require.NoError(t, err)
 				s.master.Start()
 				if name == "elected" {
@@ -200,7 +200,7 @@ func TestAnEmptyStoreDoesNotLeadOverABackup(t *testing.T) {
 				}
 				require.Equal(t, ids, s.read("T", 0))
 				s.master.Stop()
-				_, err = tiered.Restore(t.Context(), s.objects, storeOf(s.master), tiered.Options{})
+				_, err = backupformat.Restore(t.Context(), s.objects, storeOf(s.master), backupformat.Options{})
 				require.ErrorContains(t, err, "is not empty")
 			})
 		})
@@ -213,16 +213,16 @@ func TestAnInterruptedRestoreDoesNotStart(t *testing.T) {
 		ids := s.sendMany("T", "a", 100)
 		s.awaitBackup()
 		s.destroy()
-		whole := s.restore(tiered.Options{}).Disk.(*vfs.Crashable)
+		whole := s.restore(backupformat.Options{}).Disk.(*vfs.Crashable)
 		random := rand.New(rand.NewPCG(1, 2))
 		for at := 0; at <= whole.Ops(); at++ {
 			s.master = s.newBroker()
 			s.master.Keys["tieredStoreReadOnly"], s.master.Disk = "true", whole.Crash(at, func() bool { return random.IntN(2) == 0 })
-			unfinished := tiered.CheckRestored(s.master.Disk, storeDir) != nil
+			unfinished := backupformat.CheckRestored(s.master.Disk, storeDir) != nil
 			if unfinished {
 				require.ErrorContains(t, s.master.Launch(), "repeat quorate backup restore")
 			}
-			if _, err := tiered.Restore(t.Context(), s.objects, storeOf(s.master), tiered.Options{}); unfinished || at < whole.Ops()/2 {
+			if _, err := backupformat.Restore(t.Context(), s.objects, storeOf(s.master), backupformat.Options{}); unfinished || at < whole.Ops()/2 {
 				require.NoError(t, err, at)
 			}
 			s.master.Start()
@@ -240,7 +240,7 @@ func TestARestoreKeepsNoMetadataOfAnInterruptedOne(t *testing.T) {
 		_, err := s.admin.SetClusterQuota(t.Context(), "DefaultCluster", "g", admin.QuotaChange{Resource: "Topic:T", SendRate: new(int64(1))})
 		require.NoError(t, err)
 		s.master.Stop()
-		s.master = s.restore(tiered.Options{})
+		s.master = s.restore(backupformat.Options{})
 		require.NoError(t, vfs.Replace(s.master.Disk, storeDir+"/quorate-restoring", nil)) // as just before its end
 		_, err = s.tryRestore(s.master, before)
 		require.NoError(t, err)
@@ -259,7 +259,7 @@ func TestTheOldGroupStopsWritingAfterARestore(t *testing.T) {
 		s.awaitBackup()
 		old := s.master
 
-		drill := s.restore(tiered.Options{})
+		drill := s.restore(backupformat.Options{})
 		drill.Keys["tieredStoreReadOnly"], drill.Keys["namesrvAddr"] = "true", rig.StartNameServer(nil).Addr()
 		drill.Start()
 		require.Equal(t, ids, idsOf(s.readAt(drill, "T", 0, "*")))
@@ -276,12 +276,12 @@ func TestTheOldGroupStopsWritingAfterARestore(t *testing.T) {
 		}
 		s.awaitBackup()
 		old.Stop()
-		written := len(s.objects.Objects(tiered.LogDir))
-		restored := s.restore(tiered.Options{})
+		written := len(s.objects.Objects(backupformat.LogDir))
+		restored := s.restore(backupformat.Options{})
 		s.master = restored
 		restored.Start()
 		s.awaitBackup()
-		pieces := s.objects.Objects(tiered.LogDir)
+		pieces := s.objects.Objects(backupformat.LogDir)
 		require.Len(t, pieces, written+1)
 		require.Less(t, pieces[written].Size, int64(1024), "only the record of the restore is uploaded")
 		restored.Stop()
@@ -308,13 +308,13 @@ func TestADeposedMasterCannotDamageTheBucket(t *testing.T) {
 		s.age(0)
 
 		deposed := s.master
-		all, err := tiered.Manifests(t.Context(), s.objects)
+		all, err := backupformat.Manifests(t.Context(), s.objects)
 		require.NoError(t, err)
-		writer, _ := tiered.WriterOf(all[len(all)-1].Name)
+		writer, _ := backupformat.WriterOf(all[len(all)-1].Name)
 		var mu sync.Mutex
 		var late []membucket.Call
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if w, _ := tiered.WriterOf(c.Name); w != writer || c.Into != nil {
+			if w, _ := backupformat.WriterOf(c.Name); w != writer || c.Into != nil {
 				return c.Do()
 			}
 			mu.Lock()
@@ -372,7 +372,7 @@ func TestTheMessagesOfALostMasterStayRestorableForADay(t *testing.T) {
 		require.Contains(t, s.master.Log(), path.Base(manifest))
 		s.requireIntact()
 
-		drill := s.restore(tiered.Options{Manifest: path.Base(manifest)})
+		drill := s.restore(backupformat.Options{Manifest: path.Base(manifest)})
 		drill.Keys = cluster.Keys{"tieredStoreReadOnly": "true", "namesrvAddr": rig.StartNameServer(nil).Addr()}
 		maps.Copy(drill.Keys, s.keys)
 		drill.Start()

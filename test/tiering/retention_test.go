@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
@@ -60,8 +60,8 @@ func TestEachTopicKeepsItsRetention(t *testing.T) {
 			require.Equal(t, step.age < 3*day, s.bucketHas("of-default0 "), step.age)
 			s.requireIntact()
 		}
-		require.Empty(t, s.objects.Objects(tiered.ArchiveDir))
-		require.Len(t, s.objects.Objects(tiered.ManifestDir), 3)
+		require.Empty(t, s.objects.Objects(backupformat.ArchiveDir))
+		require.Len(t, s.objects.Objects(backupformat.ManifestDir), 3)
 		require.Empty(t, s.status().Error)
 	})
 }
@@ -180,10 +180,10 @@ func TestLostObjectsAreUploadedAgain(t *testing.T) {
 		s := lone(rig, nil)
 		ids := s.sendMany("T", "a", 150)
 		s.age(0)
-		for _, name := range []string{s.dataObjects()[0], s.objects.Objects(tiered.LogDir)[0].Name} {
+		for _, name := range []string{s.dataObjects()[0], s.objects.Objects(backupformat.LogDir)[0].Name} {
 			require.NoError(t, s.objects.Delete(t.Context(), name))
 		}
-		report, err := tiered.Verify(t.Context(), s.objects, tiered.Options{})
+		report, err := backupformat.Verify(t.Context(), s.objects, backupformat.Options{})
 		require.NoError(t, err)
 		require.Len(t, report.Damage, 2)
 		s.age(0)
@@ -203,13 +203,13 @@ func TestALostPieceIsNotReplacedByItsPredecessor(t *testing.T) {
 		for i := range 3 {
 			s.sendMany("T", fmt.Sprint(i), 1)
 			s.age(0)
-			short = s.objects.Objects(tiered.LogDir)
+			short = s.objects.Objects(backupformat.LogDir)
 		}
 		before := s.objects.Clone()
 		s.roll()
 		s.age(0)
-		require.NoError(t, s.objects.Delete(t.Context(), s.objects.Objects(tiered.LogDir)[0].Name)) // which has replaced them
-		for _, o := range short {                                                                   // their deletion is late
+		require.NoError(t, s.objects.Delete(t.Context(), s.objects.Objects(backupformat.LogDir)[0].Name)) // which has replaced them
+		for _, o := range short {                                                                         // their deletion is late
 			content := make([]byte, o.Size)
 			require.NoError(t, before.Get(t.Context(), o.Name, 0, content))
 			require.NoError(t, s.objects.Put(t.Context(), o.Name, content))

@@ -11,13 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/test/cluster"
 )
 
-func (s *site) tryRestore(n *cluster.Node, o tiered.Options) (tiered.Report, error) {
-	return tiered.Restore(s.Context(), membucket.Faulty{Bucket: s.objects, Fault: n.Bucket.(membucket.Faulty).Fault}, storeOf(n), o)
+func (s *site) tryRestore(n *cluster.Node, o backupformat.Options) (backupformat.Report, error) {
+	return backupformat.Restore(s.Context(), membucket.Faulty{Bucket: s.objects, Fault: n.Bucket.(membucket.Faulty).Fault}, storeOf(n), o)
 }
 
 func TestARestoreOffersWhatIsIntactAfterALostPiece(t *testing.T) {
@@ -37,21 +37,21 @@ func restoresAroundALostPiece(t *testing.T, rig *cluster.Cluster, which, hours s
 	s.sendMany("T", "b", 5)
 	s.awaitBackup()
 	s.master.Kill()
-	pieces := s.objects.Objects(tiered.LogDir)
+	pieces := s.objects.Objects(backupformat.LogDir)
 	s.objects.Empty(pieces[map[string]int{"first": 0, "middle": 1, "last": len(pieces) - 1}[which]].Name)
 
 	s.master = s.newBroker()
-	_, err := s.tryRestore(s.master, tiered.Options{})
-	require.ErrorIs(t, err, tiered.ErrLogIncomplete)
+	_, err := s.tryRestore(s.master, backupformat.Options{})
+	require.ErrorIs(t, err, backupformat.ErrLogIncomplete)
 	require.Error(t, s.master.Launch())
-	report, err := s.tryRestore(s.master, tiered.Options{Partial: true})
+	report, err := s.tryRestore(s.master, backupformat.Options{Partial: true})
 	require.NoError(t, err)
 	require.Len(t, report.Damage, 1)
 	s.master.Start()
 
 	var want []int64
 	for offset := range map[bool]int64{false: 205, true: 200}[which == "last"] {
-		if !slices.ContainsFunc(report.Lost, func(r tiered.Range) bool { return r.Topic == "T" && r.From <= offset && offset < r.To }) {
+		if !slices.ContainsFunc(report.Lost, func(r backupformat.Range) bool { return r.Topic == "T" && r.From <= offset && offset < r.To }) {
 			want = append(want, offset)
 		}
 	}
@@ -69,8 +69,8 @@ func TestARestoreReportsAMissingArchive(t *testing.T) {
 		s.sendMany("T", "a", 150)
 		s.expire()
 		s.master.Stop()
-		s.objects.Empty(tiered.ArchiveDir)
-		report, err := s.tryRestore(s.newBroker(), tiered.Options{})
+		s.objects.Empty(backupformat.ArchiveDir)
+		report, err := s.tryRestore(s.newBroker(), backupformat.Options{})
 		require.NoError(t, err)
 		require.Equal(t, report.ArchivedFiles, report.LostFiles)
 		require.NotEmpty(t, report.Damage)
@@ -99,11 +99,11 @@ func TestARestoreOutlastsAnOutageAndResumes(t *testing.T) {
 		}
 		outage(8*fileBytes, time.Hour)
 		s.master = s.newBroker()
-		_, err := s.tryRestore(s.master, tiered.Options{})
+		_, err := s.tryRestore(s.master, backupformat.Options{})
 		require.ErrorIs(t, err, errDown)
 
 		outage(0, 30*time.Second)
-		report, err := s.tryRestore(s.master, tiered.Options{})
+		report, err := s.tryRestore(s.master, backupformat.Options{})
 		require.NoError(t, err)
 		require.Less(t, fetched.Load(), report.LogEnd-4*fileBytes)
 		s.master.Start()
@@ -117,8 +117,8 @@ func TestARestoreWithoutAnyPieceKeepsTheArchive(t *testing.T) {
 		ids := s.sendMany("T", "a", 300)
 		s.expire()
 		s.master.Stop()
-		s.objects.Empty(tiered.LogDir)
-		s.master = s.restore(tiered.Options{Partial: true})
+		s.objects.Empty(backupformat.LogDir)
+		s.master = s.restore(backupformat.Options{Partial: true})
 		s.master.Start()
 		ids = append(ids, s.sendMany("T", "b", 70)...)
 		s.expire()
@@ -136,7 +136,7 @@ func TestADrillFindsADamagedTable(t *testing.T) {
 		s.expire()
 		s.master.Stop()
 		s.objects.FlipBit(path.Dir(s.dataObjects()[0])+"/keys-1", 10)
-		report, err := s.tryRestore(s.newBroker(), tiered.Options{Drill: true})
+		report, err := s.tryRestore(s.newBroker(), backupformat.Options{Drill: true})
 		require.NoError(t, err)
 		require.Len(t, report.Damage, 1)
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
@@ -222,9 +222,9 @@ func (s *site) awaitError(text string) {
 	cluster.Wait(s, func() bool { return strings.Contains(s.status().Error, text) }, "an error with %q", text)
 }
 
-func (s *site) requireIntact() tiered.Report {
+func (s *site) requireIntact() backupformat.Report {
 	s.Helper()
-	report, err := tiered.Verify(s.Context(), s.objects, tiered.Options{})
+	report, err := backupformat.Verify(s.Context(), s.objects, backupformat.Options{})
 	require.NoError(s, err)
 	require.Empty(s, report.Damage)
 	return report
@@ -235,9 +235,9 @@ func storeOf(n *cluster.Node) store.Config {
 }
 
 // restore fills a new broker's disk from the bucket.
-func (s *site) restore(o tiered.Options) *cluster.Node {
+func (s *site) restore(o backupformat.Options) *cluster.Node {
 	n := s.newBroker()
-	_, err := tiered.Restore(s.Context(), s.objects, storeOf(n), o)
+	_, err := backupformat.Restore(s.Context(), s.objects, storeOf(n), o)
 	require.NoError(s, err)
 	return n
 }
@@ -303,7 +303,7 @@ func (s *site) age(d time.Duration) {
 }
 
 func (s *site) dataObjects() (names []string) {
-	for _, o := range s.objects.Objects(tiered.ArchiveDir) {
+	for _, o := range s.objects.Objects(backupformat.ArchiveDir) {
 		if strings.Contains(o.Name, "/data-") {
 			names = append(names, o.Name)
 		}

@@ -10,18 +10,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/test/cluster"
 )
 
 // requireStatusBeginsAtWholePoint compares the status with backup ls, in which the oldest restore point must be damaged.
 func (s *site) requireStatusBeginsAtWholePoint() {
-	all, err := tiered.List(s.Context(), s.objects.Clone())
+	all, err := backupformat.List(s.Context(), s.objects.Clone())
 	require.NoError(s, err)
-	all = slices.DeleteFunc(all, func(p tiered.Listed) bool { return !p.Point })
-	first := slices.IndexFunc(all, func(p tiered.Listed) bool { return p.Damage == "" })
+	all = slices.DeleteFunc(all, func(p backupformat.Listed) bool { return !p.Point })
+	first := slices.IndexFunc(all, func(p backupformat.Listed) bool { return p.Damage == "" })
 	require.Positive(s, first)
 	status := s.status()
 	require.Equal(s, all[first].Time, status.OldestRestorePoint)
@@ -30,7 +30,7 @@ func (s *site) requireStatusBeginsAtWholePoint() {
 }
 
 func TestStatusLeavesOutTheOldestRestorePointsWhileTheyAreDamaged(t *testing.T) {
-	for _, dir := range []string{tiered.LogDir, tiered.ArchiveDir, tiered.PointDir} {
+	for _, dir := range []string{backupformat.LogDir, backupformat.ArchiveDir, backupformat.PointDir} {
 		t.Run(dir, func(t *testing.T) {
 			fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 				s := controlled(rig, points())
@@ -46,7 +46,7 @@ func TestStatusLeavesOutTheOldestRestorePointsWhileTheyAreDamaged(t *testing.T) 
 				require.Equal(t, oldest, s.status().OldestRestorePoint)
 
 				// The first restore point is older than the archive, so it must go before a lost archived object can matter.
-				if dir == tiered.ArchiveDir {
+				if dir == backupformat.ArchiveDir {
 					for _, p := range s.listPoints() {
 						if p.ArchivedFiles > 0 {
 							oldest = p.Time
@@ -81,7 +81,7 @@ func TestStatusBeginsAtTheFirstRestorePointAfterAnAcceptedLoss(t *testing.T) {
 		s.sendMany("T", "a", 250)
 		s.expire()
 		s.age(0)
-		s.objects.Empty(tiered.PointDir)
+		s.objects.Empty(backupformat.PointDir)
 		s.point()
 		s.age(0)
 		s.point()
@@ -114,12 +114,12 @@ func TestStatusCountsRestorePointsAgainOnceALostPieceIsUploaded(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := withRareDeletions(rig)
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if c.Method == put && strings.HasPrefix(c.Name, tiered.LogDir) {
+			if c.Method == put && strings.HasPrefix(c.Name, backupformat.LogDir) {
 				time.Sleep(time.Second) // the check that follows the deletion round comes first
 			}
 			return c.Do()
 		})
-		s.objects.Empty(s.objects.Objects(tiered.LogDir)[0].Name)
+		s.objects.Empty(s.objects.Objects(backupformat.LogDir)[0].Name)
 		time.Sleep(time.Minute)
 		require.Contains(t, s.master.Log(), "uploading it again")
 		require.Equal(t, s.listPoints()[0].Time, s.status().OldestRestorePoint)
@@ -145,7 +145,7 @@ func TestAShortOutageDuringTheCheckOfRestorePointsLeavesNoError(t *testing.T) {
 		time.Sleep(time.Minute) // past the deletion round
 		until := time.Now().Add(3 * time.Second)
 		s.inject(func(_ context.Context, c membucket.Call) error {
-			if c.Method != put && strings.HasPrefix(c.Name, tiered.PointDir) && time.Now().Before(until) {
+			if c.Method != put && strings.HasPrefix(c.Name, backupformat.PointDir) && time.Now().Before(until) {
 				return errDown
 			}
 			return c.Do()
@@ -169,7 +169,7 @@ func TestStatusNamesNoVanishedRestorePointWhilePutsFail(t *testing.T) {
 			return c.Do()
 		})
 		s.sendMany("T", "a", 10)
-		s.objects.Empty(tiered.PointDir)
+		s.objects.Empty(backupformat.PointDir)
 		s.age(0)
 		require.Zero(t, s.status().RestorePoints)
 	})
@@ -192,20 +192,20 @@ func (c *listCounter) List(ctx context.Context, dir string, visit func(bucket.Ob
 func TestFindingTheOldestWholeRestorePointTakesFewListings(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		objects := withRareDeletions(rig).objects.Clone()
-		all, err := tiered.Points(t.Context(), objects)
+		all, err := backupformat.Points(t.Context(), objects)
 		require.NoError(t, err)
 		all = all[1:] // the first may be of the empty log
 		require.Greater(t, len(all), 2)
 		check := func(blind, wantFirst, wantLists int) {
 			counter := &listCounter{Bucket: objects, blind: blind}
-			first, err := tiered.FirstWhole(t.Context(), counter, all)
+			first, err := backupformat.FirstWhole(t.Context(), counter, all)
 			require.NoError(t, err)
 			require.Equal(t, wantFirst, first)
 			require.Equal(t, wantLists, counter.lists)
 		}
 		check(0, 0, 2) // the log and the archive
 		check(1, 0, 3) // one listing that misses pieces is no damage
-		objects.Empty(objects.Objects(tiered.LogDir)[0].Name)
+		objects.Empty(objects.Objects(backupformat.LogDir)[0].Name)
 		check(0, len(all), 2)
 	})
 }

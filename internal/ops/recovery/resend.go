@@ -19,8 +19,8 @@ import (
 	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -47,7 +47,7 @@ type Resend struct {
 	Sent   int64
 	DryRun bool
 	// Confirm precedes the first change. The warnings say how the result will differ from the topic in the backup.
-	Confirm func(report tiered.Report, master string, warnings []string) error
+	Confirm func(report backupformat.Report, master string, warnings []string) error
 
 	// Done counts the messages that are acknowledged, skipped or, in a dry run, read.
 	Done int64
@@ -88,9 +88,9 @@ type outgoing struct {
 var ErrFewer = errors.New("the backup has fewer messages of the topic")
 
 // Run reads the backup that o selects. Its report lists what could not be read.
-func (r *Resend) Run(ctx context.Context, objects bucket.Bucket, o tiered.Options) (tiered.Report, error) {
+func (r *Resend) Run(ctx context.Context, objects bucket.Bucket, o backupformat.Options) (backupformat.Report, error) {
 	s := &resending{Resend: r, ctx: ctx, batch: map[int32][]outgoing{}}
-	report, err := tiered.ReadTopic(ctx, objects, o, s)
+	report, err := backupformat.ReadTopic(ctx, objects, o, s)
 	if err == nil {
 		err = s.flush()
 	}
@@ -100,7 +100,7 @@ func (r *Resend) Run(ctx context.Context, objects bucket.Bucket, o tiered.Option
 	return report, err
 }
 
-func (s *resending) Begin(report tiered.Report) (topic string, deletedAt int64, err error) {
+func (s *resending) Begin(report backupformat.Report) (topic string, deletedAt int64, err error) {
 	var table struct {
 		Topics  map[string]storedTopic `json:"topicConfigTable"`
 		Deleted map[string]int64       `json:"deletedTopics"`

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -34,18 +34,18 @@ type recordRef struct {
 // entryBytes is what the cache counts for an entry, and refBytes for a record, a queue or a block, besides their content.
 const entryBytes, refBytes = 256, 64
 
-func newRun(f *tiered.File, key consumequeue.Key, data []byte) (*run, error) {
+func newRun(f *backupformat.File, key consumequeue.Key, data []byte) (*run, error) {
 	r := &run{key: key, fileEnd: f.End, data: data}
 	for at := 0; at < len(data); {
 		record, err := message.DecodeRecord(data[at:], false)
 		if err != nil || string(record.Topic) != key.Topic || record.QueueID != key.ID || record.QueueOffset < r.end {
-			return nil, fmt.Errorf("%s: %w: a block of %s/%d has another record", f.Name, tiered.ErrDamaged, key.Topic, key.ID)
+			return nil, fmt.Errorf("%s: %w: a block of %s/%d has another record", f.Name, backupformat.ErrDamaged, key.Topic, key.ID)
 		}
 		at, r.end = at+int(record.Size), record.QueueOffset+1
 		r.records = append(r.records, recordRef{record.QueueOffset, record.PhysicalOffset, record.StoreTimestamp, at})
 	}
 	if len(r.records) == 0 {
-		return nil, fmt.Errorf("%s: %w: a block of %s/%d is empty", f.Name, tiered.ErrDamaged, key.Topic, key.ID)
+		return nil, fmt.Errorf("%s: %w: a block of %s/%d is empty", f.Name, backupformat.ErrDamaged, key.Topic, key.ID)
 	}
 	r.start = r.records[0].queueOffset
 	return r, nil

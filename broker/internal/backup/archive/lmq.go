@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -29,7 +29,7 @@ const (
 )
 
 // lmqView has the files that may hold messages of an LMQ. c may be nil.
-func (s *Store) lmqView(c *tiered.Catalog, name string, begin int64) view {
+func (s *Store) lmqView(c *backupformat.Catalog, name string, begin int64) view {
 	q, err := s.LightQueues().Queue(name)
 	switch {
 	case err == nil && q.First == 0:
@@ -52,13 +52,13 @@ func (s *Store) lmqView(c *tiered.Catalog, name string, begin int64) view {
 type lmqSearch struct {
 	*Store
 	at    position
-	files []tiered.File
+	files []backupformat.File
 	// Its messages before the queue offset local lie between these two CommitLog offsets.
 	local, after, before int64
 
 	// The best so far is the first of entries.
-	file    *tiered.File
-	entries []tiered.LMQEntry
+	file    *backupformat.File
+	entries []backupformat.LMQEntry
 	// unreadable is the error of a lost table, which may have had a better one.
 	unreadable error
 }
@@ -78,7 +78,7 @@ func (s *Store) loadLMQ(ctx context.Context, at position) (any, bool, error) {
 	if units := consumequeue.UnitsOf(entry); units.Len() > 0 {
 		search.before = min(search.before, units.At(0).PhysicalOffset)
 	}
-	search.files = slices.DeleteFunc(slices.Clone(v.files), func(f tiered.File) bool { return f.Begin >= search.before })
+	search.files = slices.DeleteFunc(slices.Clone(v.files), func(f backupformat.File) bool { return f.Begin >= search.before })
 	if at.offset >= q.First { // it was expiring during the local read, which finds out next time
 		return gap(at.offset), false, nil
 	}
@@ -102,10 +102,10 @@ func (q *lmqSearch) found() bool { return q.file != nil && q.entries[0].Offset =
 
 func (q *lmqSearch) run(ctx context.Context) error {
 	if last := q.cache.run(position{q.at.Key, q.at.offset - 1, q.at.floor}); last != nil {
-		from, _ := slices.BinarySearchFunc(q.files, last.fileEnd, func(f tiered.File, end int64) int { return cmp.Compare(f.End, end) })
+		from, _ := slices.BinarySearchFunc(q.files, last.fileEnd, func(f backupformat.File, end int64) int { return cmp.Compare(f.End, end) })
 		after := max(q.after, last.records[len(last.records)-1].physical+1)
-		return q.visit(ctx, q.files[from:], func(f *tiered.File, entries []tiered.LMQEntry) bool {
-			entries = slices.DeleteFunc(entries, func(e tiered.LMQEntry) bool { return f.Begin+int64(e.Position) < after || e.Offset < q.at.offset })
+		return q.visit(ctx, q.files[from:], func(f *backupformat.File, entries []backupformat.LMQEntry) bool {
+			entries = slices.DeleteFunc(entries, func(e backupformat.LMQEntry) bool { return f.Begin+int64(e.Position) < after || e.Offset < q.at.offset })
 			if len(entries) > 0 {
 				q.file, q.entries = f, entries
 			}
@@ -114,7 +114,7 @@ func (q *lmqSearch) run(ctx context.Context) error {
 	}
 	slices.Reverse(q.files)
 	ceiling := q.local
-	return q.visit(ctx, q.files, func(f *tiered.File, entries []tiered.LMQEntry) bool {
+	return q.visit(ctx, q.files, func(f *backupformat.File, entries []backupformat.LMQEntry) bool {
 		first := len(entries)
 		for ; first > 0 && entries[first-1].Offset < ceiling && entries[first-1].Offset >= q.at.offset; first-- {
 			ceiling = entries[first-1].Offset
@@ -127,23 +127,23 @@ func (q *lmqSearch) run(ctx context.Context) error {
 }
 
 // visit passes the LMQ's entries in each file to take, in the order of files, until that returns false. It reads ever more files at once.
-func (q *lmqSearch) visit(ctx context.Context, files []tiered.File, take func(*tiered.File, []tiered.LMQEntry) (more bool)) error {
+func (q *lmqSearch) visit(ctx context.Context, files []backupformat.File, take func(*backupformat.File, []backupformat.LMQEntry) (more bool)) error {
 	for width := 1; len(files) > 0; width = min(2*width, searchFiles) {
 		batch := files[:min(width, len(files))]
 		files = files[len(batch):]
-		found, errs := make([][]tiered.LMQEntry, len(batch)), make([]error, len(batch))
+		found, errs := make([][]backupformat.LMQEntry, len(batch)), make([]error, len(batch))
 		var group sync.WaitGroup
 		for i := range batch {
 			group.Go(func() { found[i], errs[i] = q.lmqEntries(ctx, &batch[i], q.at.Topic) })
 		}
 		group.Wait()
 		for i, err := range errs {
-			if err != nil && !tiered.IsLost(err) {
+			if err != nil && !backupformat.IsLost(err) {
 				return err
 			}
 			f := &batch[i]
 			q.unreadable = cmp.Or(q.unreadable, err)
-			entries := slices.DeleteFunc(slices.Clone(found[i]), func(e tiered.LMQEntry) bool {
+			entries := slices.DeleteFunc(slices.Clone(found[i]), func(e backupformat.LMQEntry) bool {
 				return f.Begin+int64(e.Position) < q.after || f.Begin+int64(e.Position) >= q.before
 			})
 			if !take(f, entries) {
@@ -155,19 +155,19 @@ func (q *lmqSearch) visit(ctx context.Context, files []tiered.File, take func(*t
 }
 
 // lmqEntries returns an LMQ's entries in a file, in the order of the CommitLog. Only those of a file that has some are cached.
-func (s *Store) lmqEntries(ctx context.Context, f *tiered.File, name string) ([]tiered.LMQEntry, error) {
+func (s *Store) lmqEntries(ctx context.Context, f *backupformat.File, name string) ([]backupformat.LMQEntry, error) {
 	part := "entries of " + name + " in " + f.Name
-	if entries, ok := s.cache.part(part).([]tiered.LMQEntry); ok {
+	if entries, ok := s.cache.part(part).([]backupformat.LMQEntry); ok {
 		return entries, nil
 	}
 	tables, err := s.tables(ctx, f)
 	if err != nil {
 		return nil, err
 	}
-	var all []tiered.LMQEntry
+	var all []backupformat.LMQEntry
 	for _, n := range f.LMQTables(tables) {
-		slots, err := readPart(ctx, s, fmt.Sprint("LMQ table ", n, " of ", f.Name), int64(4*len(tiered.LMQSlots{})),
-			func(ctx context.Context, b bucket.Bucket) (*tiered.LMQSlots, error) {
+		slots, err := readPart(ctx, s, fmt.Sprint("LMQ table ", n, " of ", f.Name), int64(4*len(backupformat.LMQSlots{})),
+			func(ctx context.Context, b bucket.Bucket) (*backupformat.LMQSlots, error) {
 				slots, err := f.ReadLMQSlots(ctx, b, n)
 				return &slots, err
 			})
@@ -180,19 +180,19 @@ func (s *Store) lmqEntries(ctx context.Context, f *tiered.File, name string) ([]
 		}
 		all = append(all, entries...)
 	}
-	if slices.SortFunc(all, func(a, b tiered.LMQEntry) int { return cmp.Compare(a.Position, b.Position) }); len(all) > 0 {
+	if slices.SortFunc(all, func(a, b backupformat.LMQEntry) int { return cmp.Compare(a.Position, b.Position) }); len(all) > 0 {
 		s.cache.putPart(part, all, int64(len(all))*refBytes/2)
 	}
 	return all, nil
 }
 
 // readLMQ copies the records of consecutive entries into a run. Where the first ones have expired with their parent, it returns a gap.
-func (s *Store) readLMQ(ctx context.Context, at position, f *tiered.File, entries []tiered.LMQEntry) (any, bool, error) {
+func (s *Store) readLMQ(ctx context.Context, at position, f *backupformat.File, entries []backupformat.LMQEntry) (any, bool, error) {
 	dir, err := s.Directory(ctx, f)
 	if err != nil {
 		return nil, false, err
 	}
-	kept := func(e tiered.LMQEntry) bool {
+	kept := func(e backupformat.LMQEntry) bool {
 		return int(e.Block) < len(dir.Blocks) && f.Holds(dir.Blocks[e.Block]) && s.Has(dir.TopicOf(dir.Blocks[e.Block]), f.End)
 	}
 	switch first := slices.IndexFunc(entries, kept); {
@@ -204,7 +204,7 @@ func (s *Store) readLMQ(ctx context.Context, at position, f *tiered.File, entrie
 	r := &run{key: at.Key, fileEnd: f.End, start: at.offset, end: at.offset, stale: time.Now().Add(lmqRunTime)}
 	parents := map[uint32]*run{}
 	for _, e := range entries {
-		if e.Offset != r.end || !kept(e) || len(r.data) >= tiered.BlockBytes || parents[e.Block] == nil && len(parents) == lmqRunBlocks {
+		if e.Offset != r.end || !kept(e) || len(r.data) >= backupformat.BlockBytes || parents[e.Block] == nil && len(parents) == lmqRunBlocks {
 			break
 		}
 		if err = s.appendLMQRecord(ctx, r, f, dir, e, parents); err != nil {
@@ -218,7 +218,7 @@ func (s *Store) readLMQ(ctx context.Context, at position, f *tiered.File, entrie
 	return r, false, nil
 }
 
-func (s *Store) appendLMQRecord(ctx context.Context, r *run, f *tiered.File, dir *tiered.Directory, e tiered.LMQEntry, parents map[uint32]*run) (err error) {
+func (s *Store) appendLMQRecord(ctx context.Context, r *run, f *backupformat.File, dir *backupformat.Directory, e backupformat.LMQEntry, parents map[uint32]*run) (err error) {
 	physical, block := f.Begin+int64(e.Position), dir.Blocks[e.Block]
 	parent := parents[e.Block]
 	if parent == nil {
@@ -226,7 +226,7 @@ func (s *Store) appendLMQRecord(ctx context.Context, r *run, f *tiered.File, dir
 	}
 	if parent == nil {
 		key := consumequeue.Key{Topic: dir.TopicOf(block), ID: dir.Queues[block.Queue].ID}
-		if parent, err = s.readRun(ctx, f, key, []tiered.Block{block}, false); err != nil {
+		if parent, err = s.readRun(ctx, f, key, []backupformat.Block{block}, false); err != nil {
 			return err
 		}
 	}
@@ -234,7 +234,7 @@ func (s *Store) appendLMQRecord(ctx context.Context, r *run, f *tiered.File, dir
 	encoded := parent.at(physical)
 	record, err := message.DecodeRecord(encoded, false)
 	if err != nil || lightqueue.OffsetIn(record.Properties, r.key.Topic) != e.Offset {
-		return fmt.Errorf("%s: %w: an LMQ table names another record at CommitLog offset %d", f.Name, tiered.ErrDamaged, physical)
+		return fmt.Errorf("%s: %w: an LMQ table names another record at CommitLog offset %d", f.Name, backupformat.ErrDamaged, physical)
 	}
 	r.data, r.end = append(r.data, encoded...), e.Offset+1
 	r.records = append(r.records, recordRef{e.Offset, physical, record.StoreTimestamp, len(r.data)})

@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
 // runBytesMax bounds one request of a sequential reader.
-const runBytesMax = tiered.ObjectBytes
+const runBytesMax = backupformat.ObjectBytes
 
 // position is an offset of a queue. floor keeps a topic apart from a deleted one of the same name.
 type position struct {
@@ -56,8 +56,8 @@ func (s *Store) await(ctx context.Context, key consumequeue.Key, offset int64) (
 
 // readAhead fetches up to size bytes from a position on, if the cache has room for them beside those of other readers.
 func (s *Store) readAhead(at position, size int64) {
-	if share := s.cache.share(); share >= tiered.BlockBytes && s.cache.run(at) == nil {
-		s.fetcher.offer(at, s.loadRun(at, min(max(size, tiered.BlockBytes), share, runBytesMax)))
+	if share := s.cache.share(); share >= backupformat.BlockBytes && s.cache.run(at) == nil {
+		s.fetcher.offer(at, s.loadRun(at, min(max(size, backupformat.BlockBytes), share, runBytesMax)))
 	}
 }
 
@@ -83,7 +83,7 @@ func (s *Store) loadRun(at position, ahead int64) load {
 				return gap(local), true, nil
 			}
 			q, blocks := dir.Find(at.Topic, at.ID)
-			i := slices.IndexFunc(blocks, func(b tiered.Block) bool { return b.End > next.offset && f.Holds(b) })
+			i := slices.IndexFunc(blocks, func(b backupformat.Block) bool { return b.End > next.offset && f.Holds(b) })
 			if i < 0 {
 				next.offset = q.End
 				continue
@@ -91,13 +91,13 @@ func (s *Store) loadRun(at position, ahead int64) load {
 			if blocks[i].Start > at.offset {
 				return gap(blocks[i].Start), true, nil
 			}
-			r, err := s.readRun(ctx, f, at.Key, tiered.Run(blocks[i:], ahead), ahead > 0)
+			r, err := s.readRun(ctx, f, at.Key, backupformat.Run(blocks[i:], ahead), ahead > 0)
 			return r, false, err
 		}
 	}
 }
 
-func (s *Store) readRun(ctx context.Context, f *tiered.File, key consumequeue.Key, blocks []tiered.Block, ahead bool) (*run, error) {
+func (s *Store) readRun(ctx context.Context, f *backupformat.File, key consumequeue.Key, blocks []backupformat.Block, ahead bool) (*run, error) {
 	data, err := f.ReadRun(ctx, s.bucket, blocks)
 	if len(data) == 0 && err != nil { // otherwise the reader meets the damage when it gets there
 		return nil, err
@@ -112,13 +112,13 @@ func (s *Store) readRun(ctx context.Context, f *tiered.File, key consumequeue.Ke
 
 // locate bisects the files for the first one in which the queue goes beyond a position. It returns nil if there is none. A lost or
 // damaged directory fails only the positions that its file may have.
-func (s *Store) locate(ctx context.Context, v view, at position) (found *tiered.File, dir *tiered.Directory, err error) {
+func (s *Store) locate(ctx context.Context, v view, at position) (found *backupformat.File, dir *backupformat.Directory, err error) {
 	var unreadable error
 	var start int64
 	for files := v.files; len(files) > 0; {
 		middle := len(files) / 2
 		d, err := s.Directory(ctx, &files[middle])
-		if tiered.IsLost(err) {
+		if backupformat.IsLost(err) {
 			unreadable, files = err, slices.Concat(files[:middle], files[middle+1:])
 			continue
 		}
@@ -142,11 +142,11 @@ func (s *Store) locate(ctx context.Context, v view, at position) (found *tiered.
 }
 
 // Directory returns a file's directory from the cache or the bucket.
-func (s *Store) Directory(ctx context.Context, f *tiered.File) (*tiered.Directory, error) {
+func (s *Store) Directory(ctx context.Context, f *backupformat.File) (*backupformat.Directory, error) {
 	return readPart(ctx, s, "directory of "+f.Name, 2*f.DirectoryBytes, f.ReadDirectory)
 }
 
-func (s *Store) tables(ctx context.Context, f *tiered.File) ([]tiered.Table, error) {
+func (s *Store) tables(ctx context.Context, f *backupformat.File) ([]backupformat.Table, error) {
 	return readPart(ctx, s, "tables of "+f.Name, f.FenceBytes, f.ReadTables)
 }
 

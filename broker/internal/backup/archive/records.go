@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -72,8 +72,8 @@ func (s *Store) copyOf(have int, record []byte) (store.View, error) {
 }
 
 // findRecord returns the run with the record at a CommitLog offset, or nil.
-func (s *Store) findRecord(ctx context.Context, f *tiered.File, offset int64) (found *run, err error) {
-	err = s.eachBlock(ctx, f, tiered.OffsetHash(offset), "", func(r *run) bool {
+func (s *Store) findRecord(ctx context.Context, f *backupformat.File, offset int64) (found *run, err error) {
+	err = s.eachBlock(ctx, f, backupformat.OffsetHash(offset), "", func(r *run) bool {
 		if r.at(offset) != nil {
 			found = r
 		}
@@ -83,7 +83,7 @@ func (s *Store) findRecord(ctx context.Context, f *tiered.File, offset int64) (f
 }
 
 // eachBlock visits the blocks that may have a hash, the last one first, until visit returns false. A topic restricts them.
-func (s *Store) eachBlock(ctx context.Context, f *tiered.File, h tiered.Hash, topic string, visit func(*run) (more bool)) error {
+func (s *Store) eachBlock(ctx context.Context, f *backupformat.File, h backupformat.Hash, topic string, visit func(*run) (more bool)) error {
 	tables, err := s.tables(ctx, f)
 	if err != nil {
 		return err
@@ -96,15 +96,15 @@ func (s *Store) eachBlock(ctx context.Context, f *tiered.File, h tiered.Hash, to
 	if err != nil {
 		return err
 	}
-	var blocks []tiered.Block
+	var blocks []backupformat.Block
 	for _, n := range numbers {
 		if n < len(dir.Blocks) && f.Holds(dir.Blocks[n]) && (topic == "" || topic == dir.TopicOf(dir.Blocks[n])) {
 			blocks = append(blocks, dir.Blocks[n])
 		}
 	}
-	slices.SortStableFunc(blocks, func(a, b tiered.Block) int { return cmp.Compare(a.LastTime, b.LastTime) })
+	slices.SortStableFunc(blocks, func(a, b backupformat.Block) int { return cmp.Compare(a.LastTime, b.LastTime) })
 	for _, b := range slices.Backward(blocks) {
-		r, err := s.readRun(ctx, f, consumequeue.Key{Topic: dir.TopicOf(b), ID: dir.Queues[b.Queue].ID}, []tiered.Block{b}, false)
+		r, err := s.readRun(ctx, f, consumequeue.Key{Topic: dir.TopicOf(b), ID: dir.Queues[b.Queue].ID}, []backupformat.Block{b}, false)
 		if err != nil || !visit(r) {
 			return err
 		}
@@ -169,7 +169,7 @@ func (s *Store) query(local func(topic, key string, maxNum int, begin, end int64
 	if err != nil || q.wanted <= 0 || v.empty() {
 		return result, err
 	}
-	files := slices.DeleteFunc(slices.Clone(v.files), func(f tiered.File) bool { return f.End > logBegin || f.LastTime < q.begin || f.FirstTime > q.end })
+	files := slices.DeleteFunc(slices.Clone(v.files), func(f backupformat.File) bool { return f.End > logBegin || f.LastTime < q.begin || f.FirstTime > q.end })
 	var hits []hit
 	if len(files) > 0 {
 		type outcome struct {
@@ -218,7 +218,7 @@ func (s *Store) addHits(result *store.QueryResult, hits []hit, wanted int) error
 
 // searchFiles returns the hits of the newest files, the newest first. The oldest file is searched with the first ones: a search by
 // message id begins at the time in that id, and may not get there otherwise.
-func (s *Store) searchFiles(ctx context.Context, files []tiered.File, q *search) (hits []hit, failed error) {
+func (s *Store) searchFiles(ctx context.Context, files []backupformat.File, q *search) (hits []hit, failed error) {
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
 	found, errs := make([][]hit, len(files)), make([]error, len(files))
@@ -244,10 +244,10 @@ func (s *Store) searchFiles(ctx context.Context, files []tiered.File, q *search)
 	return append(hits, found[0]...), failed
 }
 
-func (s *Store) searchFile(ctx context.Context, f *tiered.File, q *search) (hits []hit, err error) {
-	h, size := tiered.KeyHash([]byte(q.topic), []byte(q.key)), 0
+func (s *Store) searchFile(ctx context.Context, f *backupformat.File, q *search) (hits []hit, err error) {
+	h, size := backupformat.KeyHash([]byte(q.topic), []byte(q.key)), 0
 	if q.byTag {
-		h = tiered.TagHash([]byte(q.topic), []byte(q.key))
+		h = backupformat.TagHash([]byte(q.topic), []byte(q.key))
 	}
 	err = s.eachBlock(ctx, f, h, q.topic, func(r *run) bool {
 		for i := len(r.records) - 1; i >= 0 && len(hits) < q.wanted; i-- {

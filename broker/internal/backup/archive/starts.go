@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/store/consumequeue"
 )
@@ -90,7 +90,7 @@ func (s *Store) refreshStarts(ctx context.Context) (failed error) {
 		deleted int64
 		queues  []int32
 	}
-	next, stale := map[string]topicStart{}, map[*tiered.File][]waiting{}
+	next, stale := map[string]topicStart{}, map[*backupformat.File][]waiting{}
 	for topic, queues := range s.Topics() {
 		v := s.view(topic)
 		if len(v.files) == 0 || v.lmq {

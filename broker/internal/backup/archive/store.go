@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -40,7 +40,7 @@ func Covers(topic string) bool {
 // Source says what the archive has.
 type Source interface {
 	// Catalog returns nil while this broker cannot tell.
-	Catalog() *tiered.Catalog
+	Catalog() *backupformat.Catalog
 	// DeletedAt returns the CommitLog offset of a topic's last deletion, or 0.
 	DeletedAt(topic string) int64
 }
@@ -94,7 +94,7 @@ func (s *Store) Changed() { s.starts.refreshSoon() }
 // view is what the archive has of one topic at one moment.
 type view struct {
 	// files are those that may have its messages, oldest first. Some may be local too.
-	files []tiered.File
+	files []backupformat.File
 	// floor is the CommitLog offset up to which they have expired or were deleted, and deleted that of the last deletion.
 	floor, deleted int64
 	// complete means that files reach the start of the local log. Otherwise a message that is not found may still exist.

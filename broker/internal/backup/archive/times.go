@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 
@@ -80,12 +80,12 @@ func (s *Store) firstAtOrAfter(ctx context.Context, v view, key consumequeue.Key
 			return 0, err
 		}
 		q, blocks := dir.Find(key.Topic, key.ID)
-		if at := slices.IndexFunc(blocks, func(b tiered.Block) bool { return b.LastTime >= timestamp }); at >= 0 {
+		if at := slices.IndexFunc(blocks, func(b backupformat.Block) bool { return b.LastTime >= timestamp }); at >= 0 {
 			offset, err := s.firstInBlock(ctx, f, key, blocks[at], timestamp)
 			return min(offset, local), err
 		}
 		// The files of a mirror are not ordered by time, so a later one may have earlier messages of this queue.
-		if !slices.ContainsFunc(v.files[i+1:], func(f tiered.File) bool { return f.FirstTime < timestamp }) {
+		if !slices.ContainsFunc(v.files[i+1:], func(f backupformat.File) bool { return f.FirstTime < timestamp }) {
 			return min(q.End, local), nil
 		}
 	}
@@ -96,11 +96,11 @@ func (s *Store) firstAtOrAfter(ctx context.Context, v view, key consumequeue.Key
 }
 
 // firstInBlock is firstAtOrAfter for a block that has such a message.
-func (s *Store) firstInBlock(ctx context.Context, f *tiered.File, key consumequeue.Key, block tiered.Block, timestamp int64) (int64, error) {
+func (s *Store) firstInBlock(ctx context.Context, f *backupformat.File, key consumequeue.Key, block backupformat.Block, timestamp int64) (int64, error) {
 	if block.FirstTime >= timestamp || !f.Holds(block) {
 		return block.Start, nil
 	}
-	r, err := s.readRun(ctx, f, key, []tiered.Block{block}, false)
+	r, err := s.readRun(ctx, f, key, []backupformat.Block{block}, false)
 	if err != nil {
 		return 0, err
 	}

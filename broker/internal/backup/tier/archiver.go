@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -69,19 +69,19 @@ func (m *term) skipDeleted(ctx context.Context, begin int64) error {
 	if err := m.claim(ctx); err != nil { // the bucket's catalog may have them
 		return err
 	}
-	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+	return m.commit(ctx, func(c *backupformat.Catalog) []backupformat.Change {
 		if c.Archived >= begin {
 			return nil
 		}
 		m.deps.Logger.Error("CommitLog files were deleted while the archive was off, and consumers skip their messages", "from_offset", c.Archived, "to_offset", begin)
-		return []tiered.Change{{Archived: begin}}
+		return []backupformat.Change{{Archived: begin}}
 	})
 }
 
 // plan is the content of one file's archive.
 type plan struct {
 	begin, end int64
-	dir        tiered.Directory
+	dir        backupformat.Directory
 	hours      []int64          // the retention of each topic of dir; 0 if it has nothing to archive
 	skipped    map[string]int64 // the floors of topics that have messages and no retention
 }
@@ -96,21 +96,21 @@ func (m *term) archiveFile(ctx context.Context, begin int64) error {
 	if err != nil {
 		return err
 	}
-	added := tiered.Change{Archived: p.end}
+	added := backupformat.Change{Archived: p.end}
 	if classes := classesOf(p.hours); len(classes) > 0 {
-		if len(m.catalog.Load().Files) >= tiered.FilesMax {
-			return fmt.Errorf("the archive has reached its limit of %d files; shorten the longest retention", tiered.FilesMax)
+		if len(m.catalog.Load().Files) >= backupformat.FilesMax {
+			return fmt.Errorf("the archive has reached its limit of %d files; shorten the longest retention", backupformat.FilesMax)
 		}
 		if added.File, err = m.uploadFile(ctx, p, classes, attempt); err != nil {
 			return err
 		}
 	}
-	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+	return m.commit(ctx, func(c *backupformat.Catalog) []backupformat.Change {
 		if added.File == nil && c.At(begin) != nil { // all of an earlier copy has expired
-			added.File = &tiered.File{Begin: begin}
+			added.File = &backupformat.File{Begin: begin}
 		}
 		if added.File == nil && len(c.Files) == 0 {
-			return []tiered.Change{added}
+			return []backupformat.Change{added}
 		}
 		return append(floorChanges(p.skipped), added)
 	})
@@ -130,7 +130,7 @@ func (m *term) planFile(begin int64) (*plan, error) {
 				return nil, err
 			}
 			if hasMessages = hasMessages || start < end; end > 0 {
-				p.dir.Queues = append(p.dir.Queues, tiered.Queue{Topic: uint32(i), ID: id, Start: start, End: end})
+				p.dir.Queues = append(p.dir.Queues, backupformat.Queue{Topic: uint32(i), ID: id, Start: start, End: end})
 			}
 		}
 		var hours int64
@@ -150,7 +150,7 @@ func (m *term) planFile(begin int64) (*plan, error) {
 // classesOf returns the longest retention of each class, in ascending order. It merges the nearest ones.
 func classesOf(hours []int64) []int64 {
 	classes := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(hours))), func(h int64) bool { return h == 0 })
-	for len(classes) > tiered.ClassesMax {
+	for len(classes) > backupformat.ClassesMax {
 		nearest := 0
 		for i := range len(classes) - 1 {
 			if classes[i+1]*classes[nearest] < classes[nearest+1]*classes[i] {
@@ -167,10 +167,10 @@ func (m *term) mayCommit(ctx context.Context) error {
 	if err := m.deps.Broker.Supports(feature.Tier); err != nil {
 		return err
 	}
-	return m.commit(ctx, func(*tiered.Catalog) []tiered.Change { return nil })
+	return m.commit(ctx, func(*backupformat.Catalog) []backupformat.Change { return nil })
 }
 
-func (m *term) uploadFile(ctx context.Context, p *plan, classes []int64, attempt int64) (*tiered.File, error) {
+func (m *term) uploadFile(ctx context.Context, p *plan, classes []int64, attempt int64) (*backupformat.File, error) {
 	if err := m.claim(ctx); err != nil {
 		return nil, err
 	}
@@ -180,7 +180,7 @@ func (m *term) uploadFile(ctx context.Context, p *plan, classes []int64, attempt
 	if err := m.mayCommit(ctx); err != nil { // or each attempt would leave a copy
 		return nil, err
 	}
-	b := tiered.NewBuilder(m.writer.FileName(p.begin, attempt), p.begin, p.end, &p.dir, func(name string, content []byte) error {
+	b := backupformat.NewBuilder(m.writer.FileName(p.begin, attempt), p.begin, p.end, &p.dir, func(name string, content []byte) error {
 		return m.put(ctx, archiveAttempts, name, content)
 	})
 	shorter := int64(0)
@@ -203,7 +203,7 @@ func (m *term) uploadFile(ctx context.Context, p *plan, classes []int64, attempt
 }
 
 // copyQueue reads through the ConsumeQueue, so that memory does not grow with the file's records. The store verifies each one.
-func (m *term) copyQueue(ctx context.Context, p *plan, index int, b *tiered.Builder) error {
+func (m *term) copyQueue(ctx context.Context, p *plan, index int, b *backupformat.Builder) error {
 	q := p.dir.Queues[index]
 	name := p.dir.Topics[q.Topic]
 	var got store.GetResult
@@ -234,7 +234,7 @@ func (m *term) copyQueue(ctx context.Context, p *plan, index int, b *tiered.Buil
 
 var errOutside = errors.New("a queue points to a record of another file")
 
-func addRecords(b *tiered.Builder, queue int, views []store.View, p *plan) error {
+func addRecords(b *backupformat.Builder, queue int, views []store.View, p *plan) error {
 	for _, v := range views {
 		for rest := v.Bytes; len(rest) > 0; {
 			r, err := message.DecodeRecord(rest, false)

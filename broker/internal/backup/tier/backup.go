@@ -14,7 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/store/checkpoint"
 )
@@ -41,11 +41,11 @@ type backup struct {
 	// begin never falls, although a refill lowers the start of the log: the pieces before it may be deleted at any later time,
 	// and a second upload would have their names. See term.run.
 	begin  int64
-	spans  []tiered.Span
-	small  []tiered.Piece // the last ones uploaded, if they are small and consecutive
-	stale  []string       // pieces and manifests to delete after the next manifest
+	spans  []backupformat.Span
+	small  []backupformat.Piece // the last ones uploaded, if they are small and consecutive
+	stale  []string             // pieces and manifests to delete after the next manifest
 	serial int64
-	last   *tiered.Manifest
+	last   *backupformat.Manifest
 	kept   []stored // this writer's manifests, the oldest first
 	floors floors
 	// captured counts the deletion records from before the last confirmed metadata, and deletions those from before last's.
@@ -53,14 +53,14 @@ type backup struct {
 	// earlierTopics means that the last capture has the topics and consumer groups of an earlier one.
 	earlierTopics bool
 	// emptiedAfter is the manifest after which the bucket was found empty. The new upload may take many rounds.
-	emptiedAfter *tiered.Manifest
+	emptiedAfter *backupformat.Manifest
 	// lacksArchive means that lost files were being archived again during the last round. A restore point would name their lost objects.
 	lacksArchive bool
 	// repairing means that lost pieces wait for their upload, which may make restore points whole again.
 	repairing bool
 
-	records *tiered.RecordCheck // of what is uploaded; nil at first
-	invalid []tiered.InvalidRecord
+	records *backupformat.RecordCheck // of what is uploaded; nil at first
+	invalid []backupformat.InvalidRecord
 }
 
 // stored is what decides which objects a manifest needs.
@@ -81,12 +81,12 @@ func (m *term) backupInterval() time.Duration {
 
 // keepPieces takes over a manifest's pieces up to a record's offset, as far as the bucket really has them. A file with an invalid record
 // is uploaded again, because this broker's copy may be intact.
-func (m *term) keepPieces(ctx context.Context, last *tiered.Manifest, end int64) error {
+func (m *term) keepPieces(ctx context.Context, last *backupformat.Manifest, end int64) error {
 	size := m.deps.Store.FileSize()
-	spans := tiered.Clip(last.Spans, m.deps.Store.Begin(), end)
+	spans := backupformat.Clip(last.Spans, m.deps.Store.Begin(), end)
 	for _, r := range last.Invalid {
 		file := r.Offset / size * size
-		spans = slices.Concat(tiered.Clip(spans, 0, file), tiered.Clip(spans, file+size, end))
+		spans = slices.Concat(backupformat.Clip(spans, 0, file), backupformat.Clip(spans, file+size, end))
 	}
 	chain, err := m.lastingChain(ctx, spans)
 	if err != nil {
@@ -94,18 +94,18 @@ func (m *term) keepPieces(ctx context.Context, last *tiered.Manifest, end int64)
 	}
 	m.backup.turn.Lock()
 	defer m.backup.turn.Unlock()
-	m.backup.spans, m.backup.records = tiered.Covered(chain), tiered.NewRecordCheck(size, end)
+	m.backup.spans, m.backup.records = backupformat.Covered(chain), backupformat.NewRecordCheck(size, end)
 	m.pieces.Store(int64(len(chain)))
 	return nil
 }
 
 // lastingChain leaves out the small pieces that a missing one follows. The missing one may have replaced them, and their deletion may be
 // in flight.
-func (m *term) lastingChain(ctx context.Context, spans []tiered.Span) (lasting []tiered.Link, err error) {
-	chain, err := tiered.Chain(ctx, m.bucket, spans)
+func (m *term) lastingChain(ctx context.Context, spans []backupformat.Span) (lasting []backupformat.Link, err error) {
+	chain, err := backupformat.Chain(ctx, m.bucket, spans)
 	next := int64(-1) // where the last link that stays begins
 	for _, l := range slices.Backward(chain) {
-		continues := func(s tiered.Span) bool { return s.Writer == l.Piece.Writer && s.From < l.To && l.To < s.To }
+		continues := func(s backupformat.Span) bool { return s.Writer == l.Piece.Writer && s.From < l.To && l.To < s.To }
 		if l.Piece.Size() >= smallPiece || l.To%m.deps.Store.FileSize() == 0 || next == l.To || !slices.ContainsFunc(spans, continues) {
 			lasting, next = append(lasting, l), l.From
 		}
@@ -156,11 +156,11 @@ func (m *term) round(ctx context.Context, always bool) error {
 	if err != nil {
 		return err
 	}
-	var gaps []tiered.Span
-	if b.spans = tiered.Clip(b.spans, next.Begin, next.End); next.Time == 0 {
+	var gaps []backupformat.Span
+	if b.spans = backupformat.Clip(b.spans, next.Begin, next.End); next.Time == 0 {
 		b.spans = nil
 	} else {
-		gaps = tiered.Gaps(b.spans, next.Begin, next.End)
+		gaps = backupformat.Gaps(b.spans, next.Begin, next.End)
 	}
 	emptied, err := m.inspect(ctx) // also when idle: a master that was replaced must not keep its route
 	if err != nil {
@@ -170,7 +170,7 @@ func (m *term) round(ctx context.Context, always bool) error {
 	if always || emptied || len(gaps) > 0 || !same(b.last, next) || !slices.Equal(b.last.Spans, b.spans) {
 		if emptied && b.last != nil && b.last != b.emptiedAfter && next.Time != 0 { // the pieces may be gone too
 			b.emptiedAfter = b.last
-			b.spans, b.small, gaps = nil, nil, tiered.Gaps(nil, next.Begin, next.End)
+			b.spans, b.small, gaps = nil, nil, backupformat.Gaps(nil, next.Begin, next.End)
 			m.pieces.Store(0)
 		}
 		if err = m.upload(ctx, gaps); err == nil {
@@ -203,17 +203,17 @@ func (m *term) deleteStale(ctx context.Context) {
 	}
 }
 
-func same(last, next *tiered.Manifest) bool {
+func same(last, next *backupformat.Manifest) bool {
 	return last != nil && last.Catalog == next.Catalog && (last.Time == 0) == (next.Time == 0) && last.Begin == next.Begin &&
 		last.ReservedHours == next.ReservedHours && maps.EqualFunc(last.Files, next.Files, bytes.Equal)
 }
 
 // capture returns the confirmed state, without spans. If the log cannot be confirmed as far as the metadata may need it, the last
 // metadata stands in, as after a crash, so that what was acknowledged before the stall is backed up. unconfirmed then says why.
-func (m *term) capture(ctx context.Context) (next *tiered.Manifest, unconfirmed, err error) {
+func (m *term) capture(ctx context.Context) (next *backupformat.Manifest, unconfirmed, err error) {
 	log, last := m.deps.Store, m.backup.last
 	m.backup.begin = max(m.backup.begin, log.Begin())
-	next = &tiered.Manifest{Begin: m.backup.begin, FileSize: log.FileSize(), ReservedHours: m.live.Load().ReservedHours}
+	next = &backupformat.Manifest{Begin: m.backup.begin, FileSize: log.FileSize(), ReservedHours: m.live.Load().ReservedHours}
 	deletions, err := m.appliedDeletions()
 	if err != nil {
 		return nil, nil, err
@@ -262,7 +262,7 @@ func (m *term) appliedDeletions() (int64, error) {
 
 // standIn returns the last manifest's files. The tables of topics and consumer groups refer to no records but deletions, so without a new
 // one of those they are current: acknowledged messages need their topic.
-func (m *term) standIn(last, next *tiered.Manifest) map[string][]byte {
+func (m *term) standIn(last, next *backupformat.Manifest) map[string][]byte {
 	files := maps.Clone(last.Files)
 	_, deletions := m.deps.Store.QueueBounds(names.Deletions, 0)
 	if m.backup.earlierTopics = deletions != m.backup.deletions; !m.backup.earlierTopics {
@@ -307,12 +307,12 @@ func (m *term) metadata(begin int64) (map[string][]byte, error) {
 		})
 		*cached = floors{begin, removals, checkpoint.EncodeEnds(begin, begin, ends)}
 	}
-	files[tiered.FloorsName] = cached.content
+	files[backupformat.FloorsName] = cached.content
 	return files, nil
 }
 
 // upload stores ranges of the log, the oldest first, because retention may take those.
-func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
+func (m *term) upload(ctx context.Context, gaps []backupformat.Span) error {
 	b, log := &m.backup, m.deps.Store
 	var buffer []byte
 	for _, gap := range gaps {
@@ -329,7 +329,7 @@ func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
 				return err
 			}
 			m.checkRecords(at, buffer[at-p.From:])
-			b.spans, at = tiered.Insert(b.spans, tiered.Span{Writer: m.writer, From: at, To: p.To}), p.To
+			b.spans, at = backupformat.Insert(b.spans, backupformat.Span{Writer: m.writer, From: at, To: p.To}), p.To
 			for _, old := range replaced { // whoever needs one takes the longer piece
 				b.stale = append(b.stale, old.Name())
 			}
@@ -343,16 +343,16 @@ func (m *term) upload(ctx context.Context, gaps []tiered.Span) error {
 }
 
 // nextPiece returns the piece that continues at an offset, and the small ones that it replaces.
-func (m *term) nextPiece(at, end int64) (p tiered.Piece, replaced []tiered.Piece) {
+func (m *term) nextPiece(at, end int64) (p backupformat.Piece, replaced []backupformat.Piece) {
 	b, fileEnd := &m.backup, (at/m.deps.Store.FileSize()+1)*m.deps.Store.FileSize()
 	if n := len(b.small); n > 0 && (b.small[n-1].To != at || m.damaged(b.small[0].From, at)) { // the bucket has a good copy of that
 		b.small = nil
 	}
-	p = tiered.Piece{Writer: m.writer, From: at, To: min(end, fileEnd)}
-	if len(b.small) > 0 && (len(b.small) >= smallPiecesMax || (tiered.Piece{From: b.small[0].From, To: p.To}).Size() >= smallPiece || p.To == fileEnd) {
+	p = backupformat.Piece{Writer: m.writer, From: at, To: min(end, fileEnd)}
+	if len(b.small) > 0 && (len(b.small) >= smallPiecesMax || (backupformat.Piece{From: b.small[0].From, To: p.To}).Size() >= smallPiece || p.To == fileEnd) {
 		p.From, replaced = b.small[0].From, b.small
 	}
-	p.To = min(p.To, p.From+tiered.ObjectBytes)
+	p.To = min(p.To, p.From+backupformat.ObjectBytes)
 	return p, replaced
 }
 
@@ -362,7 +362,7 @@ func (m *term) checkUpTo(ctx context.Context, offset int64) error {
 	if b.records != nil && b.records.End() == offset {
 		return nil
 	}
-	b.records = tiered.NewRecordCheck(size, offset/size*size)
+	b.records = backupformat.NewRecordCheck(size, offset/size*size)
 	buffer := make([]byte, min(offset%size, smallPiece))
 	for at := b.records.End(); at < offset; at = b.records.End() {
 		part := buffer[:min(offset-at, smallPiece)]
@@ -406,17 +406,17 @@ func (m *term) readLog(ctx context.Context, read func([]byte, int64) (int, error
 	return fmt.Errorf("read the CommitLog at offset %d: %w", offset, err)
 }
 
-func (m *term) putManifest(ctx context.Context, next *tiered.Manifest) error {
+func (m *term) putManifest(ctx context.Context, next *backupformat.Manifest) error {
 	b := &m.backup
 	b.serial++
-	b.invalid = slices.DeleteFunc(b.invalid, func(r tiered.InvalidRecord) bool { return r.Offset < next.Begin || next.Time == 0 })
+	b.invalid = slices.DeleteFunc(b.invalid, func(r backupformat.InvalidRecord) bool { return r.Offset < next.Begin || next.Time == 0 })
 	next.Name, next.Spans, next.Invalid = m.writer.ManifestName(b.serial), slices.Clone(b.spans), slices.Clone(b.invalid)
 	at, head, err := m.lastHead(ctx, m.deps.Store.Read, max(next.Begin, m.deps.Store.Begin()), next.End)
 	if err != nil {
 		return err
 	}
 	if head != nil {
-		next.Last = new(tiered.NewSample(at, head))
+		next.Last = new(backupformat.NewSample(at, head))
 	}
 	content, err := next.Encode()
 	if err != nil {

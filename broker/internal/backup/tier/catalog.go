@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/message"
@@ -29,13 +29,13 @@ const Topic = names.Tier
 const retryPause = time.Second
 
 func (t *Tier) load() error {
-	c := &tiered.Catalog{}
-	content, err := t.deps.Store.ReadConfigFile(tiered.CatalogName)
+	c := &backupformat.Catalog{}
+	content, err := t.deps.Store.ReadConfigFile(backupformat.CatalogName)
 	if err == nil {
-		c, err = tiered.DecodeCatalog(content)
+		c, err = backupformat.DecodeCatalog(content)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read config/%s: %w; copy the file from another broker of this replica group", tiered.CatalogName, err)
+		return fmt.Errorf("read config/%s: %w; copy the file from another broker of this replica group", backupformat.CatalogName, err)
 	}
 	t.saved = c
 	t.catalog.Store(c)
@@ -77,7 +77,7 @@ func (t *Tier) CatchUp() error {
 }
 
 // advance makes c, with the records after it, the catalog. The caller holds applying.
-func (t *Tier) advance(c *tiered.Catalog) error {
+func (t *Tier) advance(c *backupformat.Catalog) error {
 	log := t.deps.Store
 	first, err := log.QueueFrom(Topic, 0, c.Through)
 	if err != nil {
@@ -91,7 +91,7 @@ func (t *Tier) advance(c *tiered.Catalog) error {
 				c.Through = after
 				return nil
 			}
-			change, err := tiered.DecodeChange(r.Body)
+			change, err := backupformat.DecodeChange(r.Body)
 			if err != nil {
 				return fmt.Errorf("%w: %w", logread.ErrDamaged, err)
 			}
@@ -131,16 +131,16 @@ func (t *Tier) Save(int64) error {
 }
 
 // save requires applying.
-func (t *Tier) save(c *tiered.Catalog) error {
+func (t *Tier) save(c *backupformat.Catalog) error {
 	if c == t.saved {
 		return nil
 	}
 	content, err := json.Marshal(c)
 	if err == nil {
-		err = t.deps.Store.WriteConfigFile(tiered.CatalogName, content)
+		err = t.deps.Store.WriteConfigFile(backupformat.CatalogName, content)
 	}
 	if err != nil {
-		return fmt.Errorf("write config/%s: %w", tiered.CatalogName, err)
+		return fmt.Errorf("write config/%s: %w", backupformat.CatalogName, err)
 	}
 	t.saved = c
 	t.fileSize.Store(int64(len(content)))
@@ -148,7 +148,7 @@ func (t *Tier) save(c *tiered.Catalog) error {
 }
 
 // adopt replaces the catalog with a confirmed one of this log.
-func (t *Tier) adopt(c *tiered.Catalog) error {
+func (t *Tier) adopt(c *backupformat.Catalog) error {
 	t.applying.Lock()
 	defer t.applying.Unlock()
 	if end := t.deps.Store.Appended().Load(); c.Through > end {
@@ -194,7 +194,7 @@ func (t *Tier) Reservation() (store.Reservation, error) {
 var errIncomplete = errors.New("this broker has missed changes of the archive's catalog; make a replica that has them the master")
 
 // commit appends the changes that plan derives from the current catalog, and returns once they are confirmed and applied.
-func (t *Tier) commit(ctx context.Context, plan func(c *tiered.Catalog) []tiered.Change) error {
+func (t *Tier) commit(ctx context.Context, plan func(c *backupformat.Catalog) []backupformat.Change) error {
 	select {
 	case t.committing <- struct{}{}:
 		defer func() { <-t.committing }()

@@ -11,8 +11,8 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/protocol"
 )
@@ -24,17 +24,17 @@ func (m *term) startCatalog(ctx context.Context) error {
 	if m.catalog.Load().ID != "" {
 		return nil
 	}
-	if err := m.commit(ctx, func(*tiered.Catalog) []tiered.Change { return nil }); err != nil || m.catalog.Load().ID != "" {
+	if err := m.commit(ctx, func(*backupformat.Catalog) []backupformat.Change { return nil }); err != nil || m.catalog.Load().ID != "" {
 		return err // a predecessor's first record may have been waiting for its confirmation
 	}
 	if err := m.checkUnused(ctx); err != nil && m.catalog.Load().ID == "" { // otherwise another job was faster
 		return err
 	}
-	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+	return m.commit(ctx, func(c *backupformat.Catalog) []backupformat.Change {
 		if c.ID != "" {
 			return nil
 		}
-		return []tiered.Change{{ID: rand.Text(), Archived: m.deps.Store.Begin(), Broker: m.deps.Name}}
+		return []backupformat.Change{{ID: rand.Text(), Archived: m.deps.Store.Begin(), Broker: m.deps.Name}}
 	})
 }
 
@@ -71,7 +71,7 @@ func (m *term) claim(ctx context.Context) error {
 	if err := m.recordRestore(ctx); err != nil {
 		return err
 	}
-	points, err := tiered.Points(ctx, m.bucket)
+	points, err := backupformat.Points(ctx, m.bucket)
 	if err != nil {
 		return err
 	}
@@ -88,26 +88,26 @@ func (m *term) recordRestore(ctx context.Context) error {
 	if !m.catalog.Load().Unrecorded || m.deps.Broker.QuorumNeeds(nil) {
 		return nil
 	}
-	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+	return m.commit(ctx, func(c *backupformat.Catalog) []backupformat.Change {
 		if !c.Unrecorded {
 			return nil
 		}
-		return []tiered.Change{{Restore: new(c.Restoration()), KeepUntil: c.KeepUntil}}
+		return []backupformat.Change{{Restore: new(c.Restoration()), KeepUntil: c.KeepUntil}}
 	})
 }
 
 // writerAfter returns a new name for this master. last may be nil. Two kinds of master follow a manifest without having a later epoch:
 // one that has kept its epoch over a restart, as it does without leases, and a static one that has all of the manifest's log, whose
 // predecessor may have begun epochs without records. whole says that it has.
-func (m *term) writerAfter(last *tiered.Manifest, whole bool) tiered.Writer {
-	w := tiered.NewWriter(m.catalog.Load().Generation, m.epoch)
+func (m *term) writerAfter(last *backupformat.Manifest, whole bool) backupformat.Writer {
+	w := backupformat.NewWriter(m.catalog.Load().Generation, m.epoch)
 	if m.before != "" {
 		return m.before.Next()
 	}
 	if last == nil {
 		return w
 	}
-	previous, _ := tiered.WriterOf(last.Name) // a listed manifest has one
+	previous, _ := backupformat.WriterOf(last.Name) // a listed manifest has one
 	follows := w.SameEpoch(previous) && m.hasEpochOf(last)
 	if m.deps.Static {
 		follows = whole && w.Generation() == previous.Generation() && !previous.Before(w)
@@ -119,7 +119,7 @@ func (m *term) writerAfter(last *tiered.Manifest, whole bool) tiered.Writer {
 }
 
 // sharedWith returns the offset up to which this log equals a manifest's, according to their epochs.
-func (m *term) sharedWith(last *tiered.Manifest) (int64, error) {
+func (m *term) sharedWith(last *backupformat.Manifest) (int64, error) {
 	theirs, err := ha.NewHistory(last.Epochs)
 	if err != nil {
 		return 0, err
@@ -137,7 +137,7 @@ func (m *term) sharedWith(last *tiered.Manifest) (int64, error) {
 var errOtherLog = errors.New("the backup is of another log")
 
 // checkContents fails unless the last record before shared is the same in this log and in a manifest's.
-func (m *term) checkContents(ctx context.Context, last *tiered.Manifest, shared int64) error {
+func (m *term) checkContents(ctx context.Context, last *backupformat.Manifest, shared int64) error {
 	own := m.catalog.Load()
 	other := func(evidence string) error {
 		return fmt.Errorf("%w: %s %s, so it has messages that this broker lacks; to use those, restore the replica group; %s",
@@ -149,16 +149,16 @@ func (m *term) checkContents(ctx context.Context, last *tiered.Manifest, shared 
 		return err
 	case head == nil && !own.Incomplete && own.Through > last.Catalog.Through && own.Seq < last.Catalog.Seq:
 		return other("has more changes of the catalog in a shorter log")
-	case head == nil, damage.IsPlaceholder(head), last.Last != nil && *last.Last == tiered.NewSample(at, head):
+	case head == nil, damage.IsPlaceholder(head), last.Last != nil && *last.Last == backupformat.NewSample(at, head):
 		return nil
 	}
 	theirs := make([]byte, len(head))
-	switch err := tiered.ReadRange(ctx, m.bucket, last.Spans, at, theirs); {
+	switch err := backupformat.ReadRange(ctx, m.bucket, last.Spans, at, theirs); {
 	case err == nil && (bytes.Equal(head, theirs) || damage.IsPlaceholder(theirs)):
 		return nil
-	case err == nil, tiered.IsLost(err) && last.Last != nil && shared == last.End:
+	case err == nil, backupformat.IsLost(err) && last.Last != nil && shared == last.End:
 		return other(fmt.Sprintf("differs from this CommitLog at offset %d", at))
-	case !tiered.IsLost(err):
+	case !backupformat.IsLost(err):
 		return err
 	case m.deps.Static && shared < last.End:
 		return other(fmt.Sprintf("is longer than this CommitLog, and lacks offset %d to compare them", at))
@@ -176,20 +176,20 @@ func (m *term) lastHead(ctx context.Context, read func([]byte, int64) (int, erro
 }
 
 // hasEpochOf reports whether the log has the epoch in which a manifest was written, from the same offset.
-func (m *term) hasEpochOf(last *tiered.Manifest) bool {
+func (m *term) hasEpochOf(last *backupformat.Manifest) bool {
 	return len(last.Epochs) == 0 || slices.Contains(m.deps.Store.History().Entries(), last.Epochs[len(last.Epochs)-1])
 }
 
 // newestManifest skips damaged ones, which this master's first manifest replaces. It returns nil if the prefix is unused.
-func (m *term) newestManifest(ctx context.Context) (last *tiered.Manifest, err error) {
-	all, err := tiered.Manifests(ctx, m.bucket)
+func (m *term) newestManifest(ctx context.Context) (last *backupformat.Manifest, err error) {
+	all, err := backupformat.Manifests(ctx, m.bucket)
 	for _, o := range slices.Backward(all) {
-		if last, err = tiered.ReadManifest(ctx, m.bucket, o); !errors.Is(err, tiered.ErrDamaged) {
+		if last, err = backupformat.ReadManifest(ctx, m.bucket, o); !errors.Is(err, backupformat.ErrDamaged) {
 			return last, err
 		}
 		m.deps.Logger.Error("skipping a damaged manifest", "error", err)
 	}
-	if errors.Is(err, tiered.ErrDamaged) {
+	if errors.Is(err, backupformat.ErrDamaged) {
 		err = fmt.Errorf("%w; %s", err, takeOverAdvice)
 	}
 	return nil, err
@@ -224,17 +224,17 @@ func (t *Tier) CheckReplaced() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), replacedTimeout)
 	defer cancel()
-	all, err := tiered.Manifests(ctx, t.bucket)
+	all, err := backupformat.Manifests(ctx, t.bucket)
 	if err != nil {
 		t.deps.Logger.Warn("cannot check whether the replica group was restored elsewhere; starting anyway", "error", err)
 	} else if len(all) > 0 {
-		t.noteOwner(checkWriter(tiered.NewWriter(c.Generation, 0), all[len(all)-1].Name))
+		t.noteOwner(checkWriter(backupformat.NewWriter(c.Generation, 0), all[len(all)-1].Name))
 	}
 }
 
 // checkWriter fails if a manifest is from a master that does not precede w.
-func checkWriter(w tiered.Writer, manifest string) error {
-	switch other, _ := tiered.WriterOf(manifest); {
+func checkWriter(w backupformat.Writer, manifest string) error {
+	switch other, _ := backupformat.WriterOf(manifest); {
 	case other == w || other.Before(w):
 		return nil
 	case other.Generation() > w.Generation():
@@ -244,7 +244,7 @@ func checkWriter(w tiered.Writer, manifest string) error {
 }
 
 // takeOver keeps the pieces of the backup that equal this log. whole means that the log has all of them.
-func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) (whole bool, err error) {
+func (m *term) takeOver(ctx context.Context, last *backupformat.Manifest) (whole bool, err error) {
 	c := m.catalog.Load()
 	if last.Catalog.ID != c.ID {
 		return false, errUsedPrefix
@@ -290,7 +290,7 @@ func (m *term) takeOver(ctx context.Context, last *tiered.Manifest) (whole bool,
 // keepRestoredPieces spares a replica group that has returned to an earlier state a second copy of its log, if the bucket still has the
 // manifest or restore point of that state.
 func (m *term) keepRestoredPieces(ctx context.Context, name string) error {
-	from, err := tiered.FindManifest(ctx, m.bucket, name)
+	from, err := backupformat.FindManifest(ctx, m.bucket, name)
 	var shared int64
 	if err == nil {
 		shared, err = m.sharedWith(from)
@@ -299,7 +299,7 @@ func (m *term) keepRestoredPieces(ctx context.Context, name string) error {
 		err = m.checkContents(ctx, from, shared)
 	}
 	switch {
-	case tiered.IsLost(err), errors.Is(err, errOtherLog):
+	case backupformat.IsLost(err), errors.Is(err, errOtherLog):
 		return nil
 	case err != nil:
 		return err
@@ -309,10 +309,10 @@ func (m *term) keepRestoredPieces(ctx context.Context, name string) error {
 
 // diverge follows an election that lost confirmed records, of which the bucket has some. It protects those objects for a while, and
 // takes over what the lost master has dropped, because that may be deleted.
-func (m *term) diverge(ctx context.Context, last *tiered.Manifest, shared int64) error {
+func (m *term) diverge(ctx context.Context, last *backupformat.Manifest, shared int64) error {
 	m.deps.Logger.Warn("the backup has messages that this master lacks; it keeps them for 24 hours, for quorate backup restore --manifest",
 		"manifest", last.Name, "from_offset", shared, "to_offset", last.End)
-	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+	return m.commit(ctx, func(c *backupformat.Catalog) []backupformat.Change {
 		size := m.deps.Store.FileSize()
 		both := min(max(c.Archived, m.deps.Store.Begin()), last.Catalog.Archived, shared/size*size)
 		floors := map[string]int64{}
@@ -321,18 +321,18 @@ func (m *term) diverge(ctx context.Context, last *tiered.Manifest, shared int64)
 				floors[name] = min(t.Floor, both)
 			}
 		}
-		changes := append(floorChanges(floors), tiered.Change{KeepUntil: m.deps.Now().Add(tiered.KeepTime).UnixMilli()})
+		changes := append(floorChanges(floors), backupformat.Change{KeepUntil: m.deps.Now().Add(backupformat.KeepTime).UnixMilli()})
 		for _, f := range c.Files[:len(c.Files)-len(c.After(both))] {
 			switch theirs := last.Catalog.At(f.Begin); {
 			case theirs == nil:
-				changes = append(changes, tiered.Change{File: &tiered.File{Begin: f.Begin}})
+				changes = append(changes, backupformat.Change{File: &backupformat.File{Begin: f.Begin}})
 			case theirs.Name != f.Name || len(theirs.Classes) < len(f.Classes):
-				changes = append(changes, tiered.Change{File: theirs})
+				changes = append(changes, backupformat.Change{File: theirs})
 			}
 		}
 		for _, f := range last.Catalog.After(c.Archived) { // a full replica deletes files on its master's word
 			if f.End <= both {
-				changes = append(changes, tiered.Change{File: &f, Archived: f.End})
+				changes = append(changes, backupformat.Change{File: &f, Archived: f.End})
 			}
 		}
 		return changes
@@ -347,7 +347,7 @@ func (m *term) checkOwner(ctx context.Context) error {
 
 // inspect is checkOwner, and also reports whether the bucket has no manifest.
 func (m *term) inspect(ctx context.Context) (empty bool, err error) {
-	all, err := tiered.Manifests(ctx, m.bucket)
+	all, err := backupformat.Manifests(ctx, m.bucket)
 	if err != nil {
 		return false, err
 	}
@@ -367,7 +367,7 @@ func (m *term) checkLocation(ctx context.Context) error {
 	if len(c.Files) == 0 || m.deps.Ignore {
 		return nil
 	}
-	err := m.bucket.List(ctx, tiered.ArchiveDir, func(bucket.Object) error { found = true; return nil })
+	err := m.bucket.List(ctx, backupformat.ArchiveDir, func(bucket.Object) error { found = true; return nil })
 	if err != nil || found {
 		return err
 	}
@@ -388,10 +388,10 @@ func (m *term) checkLocation(ctx context.Context) error {
 
 // recordName notes below which brokerName the objects are, once the location has been checked.
 func (m *term) recordName(ctx context.Context) error {
-	return m.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+	return m.commit(ctx, func(c *backupformat.Catalog) []backupformat.Change {
 		if c.Broker == m.deps.Name {
 			return nil
 		}
-		return []tiered.Change{{Broker: m.deps.Name}}
+		return []backupformat.Change{{Broker: m.deps.Name}}
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/paging"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -21,10 +21,10 @@ const rangesMax = 50_000
 
 // loss is the archived objects that are lost, of files that are no longer local.
 type loss struct {
-	catalog *tiered.Catalog
+	catalog *backupformat.Catalog
 	cause   string
-	files   []tiered.File // without those objects
-	ranges  []tiered.Range
+	files   []backupformat.File // without those objects
+	ranges  []backupformat.Range
 	tables  int
 }
 
@@ -72,7 +72,7 @@ func (m *term) findLoss(ctx context.Context) (*loss, error) {
 		}
 		l.cause, l.files, dropped[rest.Begin] = lost.Reason, append(l.files, rest), len(rest.Classes) == 0
 		l.tables += max(rest.LostTables()-lost.File.LostTables(), 0)
-		l.ranges = append(l.ranges, slices.DeleteFunc(ranges, func(r tiered.Range) bool { return m.floor(l.catalog, r.Topic) >= lost.File.End })...)
+		l.ranges = append(l.ranges, slices.DeleteFunc(ranges, func(r backupformat.Range) bool { return m.floor(l.catalog, r.Topic) >= lost.File.End })...)
 	}
 	return l, m.addDropped(ctx, l, dropped)
 }
@@ -89,11 +89,11 @@ func (m *term) addDropped(ctx context.Context, l *loss, dropped map[int64]bool) 
 		for last+1 < len(files) && dropped[files[last+1].Begin] {
 			last++
 		}
-		from, err := m.queueEdges(ctx, files, first-1, func(q tiered.Queue) int64 { return q.End })
+		from, err := m.queueEdges(ctx, files, first-1, func(q backupformat.Queue) int64 { return q.End })
 		if err != nil {
 			return err
 		}
-		to, err := m.queueEdges(ctx, files, last+1, func(q tiered.Queue) int64 { return q.Start })
+		to, err := m.queueEdges(ctx, files, last+1, func(q backupformat.Queue) int64 { return q.Start })
 		if err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func (m *term) addDropped(ctx context.Context, l *loss, dropped map[int64]bool) 
 				start = 0
 			}
 			if start < end && m.floor(l.catalog, key.Topic) < files[last].End {
-				l.ranges = append(l.ranges, tiered.Range{Topic: key.Topic, QueueID: key.ID, From: start, To: end})
+				l.ranges = append(l.ranges, backupformat.Range{Topic: key.Topic, QueueID: key.ID, From: start, To: end})
 			}
 		}
 		first = last
@@ -112,7 +112,7 @@ func (m *term) addDropped(ctx context.Context, l *loss, dropped map[int64]bool) 
 }
 
 // queueEdges returns one offset of each queue in files[i]. Where that file is local or beyond the last, it returns their local starts.
-func (m *term) queueEdges(ctx context.Context, files []tiered.File, i int, edge func(tiered.Queue) int64) (map[consumequeue.Key]int64, error) {
+func (m *term) queueEdges(ctx context.Context, files []backupformat.File, i int, edge func(backupformat.Queue) int64) (map[consumequeue.Key]int64, error) {
 	edges, log := map[consumequeue.Key]int64{}, m.deps.Store
 	switch {
 	case i < 0:
@@ -137,10 +137,10 @@ func (m *term) queueEdges(ctx context.Context, files []tiered.File, i int, edge 
 }
 
 func (l *loss) report() (protocol.ArchiveLoss, error) {
-	slices.SortFunc(l.ranges, tiered.CompareRanges)
-	var joined []tiered.Range
+	slices.SortFunc(l.ranges, backupformat.CompareRanges)
+	var joined []backupformat.Range
 	for _, r := range l.ranges {
-		joined = tiered.AppendRange(joined, r)
+		joined = backupformat.AppendRange(joined, r)
 	}
 	report := protocol.ArchiveLoss{
 		Files: len(l.files), Tables: l.tables, Cause: l.cause, Queues: []protocol.LostMessages{}, Omitted: max(len(joined)-rangesMax, 0),
@@ -159,11 +159,11 @@ func (l *loss) report() (protocol.ArchiveLoss, error) {
 // giveUp takes the lost objects out of the catalog, so that readers continue after their messages.
 func (m *term) giveUp(ctx context.Context, l *loss) error {
 	for files := range slices.Chunk(l.files, dropsMax) {
-		err := m.commit(ctx, func(now *tiered.Catalog) (changes []tiered.Change) {
+		err := m.commit(ctx, func(now *backupformat.Catalog) (changes []backupformat.Change) {
 			for _, f := range files {
 				if listed := now.At(f.Begin); listed != nil {
-					f.Classes = slices.DeleteFunc(f.Classes, func(c tiered.Class) bool { return !listed.Has(c.ID) })
-					changes = append(changes, tiered.Change{File: &f})
+					f.Classes = slices.DeleteFunc(f.Classes, func(c backupformat.Class) bool { return !listed.Has(c.ID) })
+					changes = append(changes, backupformat.Change{File: &f})
 				}
 			}
 			return changes

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 )
 
 // The catalog says what was uploaded, not what the bucket still has. So no broker deletes a local file before it has listed that file's
@@ -25,7 +25,7 @@ type missingFiles struct {
 	names map[int64]string // by Begin
 }
 
-func (m *missingFiles) add(f *tiered.File) {
+func (m *missingFiles) add(f *backupformat.File) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.names == nil {
@@ -41,7 +41,7 @@ func (m *missingFiles) remove(begin int64) {
 }
 
 // local returns the files from a CommitLog offset on that the catalog has not replaced, in order.
-func (m *missingFiles) local(c *tiered.Catalog, from int64) []int64 {
+func (m *missingFiles) local(c *backupformat.Catalog, from int64) []int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.names, func(begin int64, name string) bool {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 )
 
 // bucketCheckTimeout bounds CheckBucket. It is below the timeout of the request that asks for the check.
@@ -14,7 +14,7 @@ const bucketCheckTimeout = 4 * time.Second
 // CheckBucket fails unless this broker could restart with another bucket, or without one, and still serve its archive.
 func (t *Tier) CheckBucket(ctx context.Context, next Config) error {
 	own := t.catalog.Load()
-	var last *tiered.Manifest
+	var last *backupformat.Manifest
 	if next.On() {
 		var err error
 		if last, err = t.lastManifestAt(ctx, next); err != nil {
@@ -54,7 +54,7 @@ func (t *Tier) ArchiveIsOnlyAt(ctx context.Context, at, other Config) (bool, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, bucketCheckTimeout)
 	defer cancel()
-	for _, f := range []*tiered.File{&files[0], &files[len(files)-1]} {
+	for _, f := range []*backupformat.File{&files[0], &files[len(files)-1]} {
 		if found, err := t.hasFile(ctx, at, f); !found {
 			return false, err
 		}
@@ -63,8 +63,8 @@ func (t *Tier) ArchiveIsOnlyAt(ctx context.Context, at, other Config) (bool, err
 	return !found && err == nil, err
 }
 
-func (t *Tier) hasFile(ctx context.Context, cfg Config, f *tiered.File) (bool, error) {
-	var loss *tiered.Loss
+func (t *Tier) hasFile(ctx context.Context, cfg Config, f *backupformat.File) (bool, error) {
+	var loss *backupformat.Loss
 	objects, err := cfg.Bucket.Open(t.deps.Name)
 	if err == nil {
 		loss, err = f.Check(ctx, objects)
@@ -76,18 +76,18 @@ func (t *Tier) hasFile(ctx context.Context, cfg Config, f *tiered.File) (bool, e
 }
 
 // lastManifestAt returns nil for an unused prefix.
-func (t *Tier) lastManifestAt(ctx context.Context, cfg Config) (*tiered.Manifest, error) {
+func (t *Tier) lastManifestAt(ctx context.Context, cfg Config) (*backupformat.Manifest, error) {
 	ctx, cancel := context.WithTimeout(ctx, bucketCheckTimeout)
 	defer cancel()
 	objects, err := cfg.Bucket.Open(t.deps.Name)
 	if err != nil {
 		return nil, err
 	}
-	all, err := tiered.Manifests(ctx, objects)
+	all, err := backupformat.Manifests(ctx, objects)
 	if err != nil || len(all) == 0 {
 		return nil, err
 	}
-	return tiered.ReadManifest(ctx, objects, all[len(all)-1])
+	return backupformat.ReadManifest(ctx, objects, all[len(all)-1])
 }
 
 // FilesOlderThan counts the archived CommitLog files whose last message has at least an age.

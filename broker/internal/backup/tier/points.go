@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 )
 
 // pointsMax bounds the restore points, all of which a deletion round reads. The oldest ones go first.
@@ -15,14 +15,14 @@ const pointsMax = 1000
 // points is what a term knows of the restore points in the bucket.
 type points struct {
 	mu    sync.Mutex
-	times []int64          // ascending
-	from  *tiered.Manifest // that this term's last one is a copy of
+	times []int64                // ascending
+	from  *backupformat.Manifest // that this term's last one is a copy of
 	// unusable has the times of those that the last check found gone, or damaged before the oldest whole one. It is nil until the first.
 	unusable map[int64]bool
 	damaged  int
 }
 
-func (p *points) list(all []tiered.Point) {
+func (p *points) list(all []backupformat.Point) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.times = p.times[:0]
@@ -34,7 +34,7 @@ func (p *points) list(all []tiered.Point) {
 	}
 }
 
-func (p *points) add(time int64, from *tiered.Manifest) {
+func (p *points) add(time int64, from *backupformat.Manifest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i, _ := slices.BinarySearch(p.times, time)
@@ -43,7 +43,7 @@ func (p *points) add(time int64, from *tiered.Manifest) {
 
 // due reports whether a state has no restore point, and an interval has passed since the last one. One from a wrong clock, far in the
 // future, holds up none.
-func (p *points) due(state *tiered.Manifest, now int64, interval time.Duration) bool {
+func (p *points) due(state *backupformat.Manifest, now int64, interval time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return state != p.from && !slices.ContainsFunc(p.times, func(t int64) bool { return max(now-t, t-now) < interval.Milliseconds() })
@@ -68,7 +68,7 @@ func (p *points) known() []int64 {
 }
 
 // checked records a check: known were the times before it listed all, of which the first ones are damaged.
-func (p *points) checked(known []int64, all []tiered.Point, damaged int) {
+func (p *points) checked(known []int64, all []backupformat.Point, damaged int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.unusable, p.damaged = map[int64]bool{}, damaged
@@ -84,11 +84,11 @@ func (p *points) checked(known []int64, all []tiered.Point, damaged int) {
 // requested backup, and after lost pieces have been uploaded again.
 func (m *term) checkPoints(ctx context.Context) error {
 	known := m.points.known()
-	all, err := tiered.Points(ctx, m.bucket)
+	all, err := backupformat.Points(ctx, m.bucket)
 	if err != nil {
 		return err
 	}
-	first, err := tiered.FirstWhole(ctx, m.bucket, all)
+	first, err := backupformat.FirstWhole(ctx, m.bucket, all)
 	if err == nil {
 		m.points.checked(known, all, first)
 	}
@@ -120,7 +120,7 @@ func (m *term) putPoint(ctx context.Context, requested bool) (bool, error) {
 
 // expiredPoints returns how many of the oldest restore points are no longer needed. Each stands for the time until the next, so that a
 // replica group which was idle for days can still return to the state before a mistake.
-func (m *term) expiredPoints(all []tiered.Point) (n int) {
+func (m *term) expiredPoints(all []backupformat.Point) (n int) {
 	live := m.live.Load()
 	if live.PointHours == 0 {
 		return len(all)

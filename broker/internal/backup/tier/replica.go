@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/state/replicagroup"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -54,7 +54,7 @@ func (t *Tier) fetch(ctx context.Context, master string, adopt replicagroup.Adop
 	if refused, ok := errors.AsType[*protocol.Error](err); ok && refused.Code == protocol.RequestCodeNotSupported {
 		err = nil
 	}
-	var c *tiered.Catalog // nil if the master's is the same
+	var c *backupformat.Catalog // nil if the master's is the same
 	if err == nil && len(body) > 0 {
 		c, err = t.awaitCatalog(ctx, body)
 	}
@@ -68,12 +68,12 @@ func (t *Tier) fetch(ctx context.Context, master string, adopt replicagroup.Adop
 }
 
 // awaitCatalog decodes the master's catalog, and returns once the CommitLog has the records that it reflects.
-func (t *Tier) awaitCatalog(ctx context.Context, body []byte) (*tiered.Catalog, error) {
-	content, err := tiered.Decompress(body)
+func (t *Tier) awaitCatalog(ctx context.Context, body []byte) (*backupformat.Catalog, error) {
+	content, err := backupformat.Decompress(body)
 	if err != nil {
 		return nil, err
 	}
-	c, err := tiered.DecodeCatalog(content)
+	c, err := backupformat.DecodeCatalog(content)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (t *Tier) awaitCatalog(ctx context.Context, body []byte) (*tiered.Catalog, 
 	return c, nil
 }
 
-func (t *Tier) adoptCompared(c *tiered.Catalog) error {
+func (t *Tier) adoptCompared(c *backupformat.Catalog) error {
 	if c != nil && (!c.Incomplete || t.catalog.Load().ID == "") { // an incomplete catalog is only better than none
 		if err := t.adopt(c); err != nil {
 			return err
@@ -105,7 +105,7 @@ func (t *Tier) snapshot(_ context.Context, call remoting.Call[protocol.SyncTierR
 	}
 	body, err := json.Marshal(c)
 	if err == nil {
-		body, err = tiered.Compress(body)
+		body, err = backupformat.Compress(body)
 	}
 	return &remoting.Reply{Body: body}, err
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -36,7 +36,7 @@ func configured(c *topic.Config) int64 {
 }
 
 // recorded returns the catalog's retention of a topic, or 0 if it has none since the topic's last deletion.
-func (t *Tier) recorded(c *tiered.Catalog, name string) int64 {
+func (t *Tier) recorded(c *backupformat.Catalog, name string) int64 {
 	if entry := c.Topics[name]; entry.Since >= t.deps.Topics.DeletedAt(name) {
 		return entry.Hours
 	}
@@ -45,12 +45,12 @@ func (t *Tier) recorded(c *tiered.Catalog, name string) int64 {
 
 // retention returns a topic's hours in the archive. The topic table can lengthen what the catalog has but not shorten it, because
 // the table may be stale or rebuilt.
-func (t *Tier) retention(c *tiered.Catalog, name string) int64 {
+func (t *Tier) retention(c *backupformat.Catalog, name string) int64 {
 	asked, standard := configured(t.deps.Topics.Get(name)), t.live.Load().ReservedHours
 	switch hours := t.recorded(c, name); hours {
 	case 0:
 		return cmp.Or(asked, standard)
-	case tiered.DefaultHours:
+	case backupformat.DefaultHours:
 		return max(asked, standard)
 	default:
 		return max(asked, hours)
@@ -58,7 +58,7 @@ func (t *Tier) retention(c *tiered.Catalog, name string) int64 {
 }
 
 // floor returns the CommitLog offset up to which a topic's archived messages have expired or were deleted.
-func (t *Tier) floor(c *tiered.Catalog, name string) int64 {
+func (t *Tier) floor(c *backupformat.Catalog, name string) int64 {
 	return max(c.Topics[name].Floor, t.deps.Topics.DeletedAt(name))
 }
 
@@ -78,11 +78,11 @@ func (t *Tier) TopicsUpdated(ctx context.Context, requested []topic.Config) erro
 	if len(names) == 0 || !t.writes() || t.catalog.Load().ID == "" || t.deps.Broker.Replica() {
 		return nil
 	}
-	err := t.commit(ctx, func(c *tiered.Catalog) []tiered.Change {
+	err := t.commit(ctx, func(c *backupformat.Catalog) []backupformat.Change {
 		hours := map[string]int64{}
 		for _, name := range names {
 			asked, have := configured(t.deps.Topics.Get(name)), t.recorded(c, name)
-			if asked = cmp.Or(asked, tiered.DefaultHours); asked != cmp.Or(have, tiered.DefaultHours) {
+			if asked = cmp.Or(asked, backupformat.DefaultHours); asked != cmp.Or(have, backupformat.DefaultHours) {
 				hours[name] = asked
 			}
 		}
@@ -96,7 +96,7 @@ func (t *Tier) TopicsUpdated(ctx context.Context, requested []topic.Config) erro
 
 // topicsState identifies the inputs of recordTopics.
 type topicsState struct {
-	catalog        *tiered.Catalog
+	catalog        *backupformat.Catalog
 	changes, hours int64
 }
 
@@ -113,7 +113,7 @@ func (m *term) recordTopics(ctx context.Context) error {
 	return nil
 }
 
-func (m *term) topicChanges(c *tiered.Catalog) []tiered.Change {
+func (m *term) topicChanges(c *backupformat.Catalog) []backupformat.Change {
 	table, hours, floors := m.deps.Topics.Snapshot(), map[string]int64{}, map[string]int64{}
 	for name, at := range table.Deleted {
 		if at > m.deps.Store.Dispatched().Load() {
@@ -135,16 +135,16 @@ func (m *term) topicChanges(c *tiered.Catalog) []tiered.Change {
 	return append(floorChanges(floors), hourChanges(hours)...)
 }
 
-func floorChanges(floors map[string]int64) []tiered.Change {
-	return split(floors, func(part map[string]int64) tiered.Change { return tiered.Change{Floors: part} })
+func floorChanges(floors map[string]int64) []backupformat.Change {
+	return split(floors, func(part map[string]int64) backupformat.Change { return backupformat.Change{Floors: part} })
 }
 
-func hourChanges(hours map[string]int64) []tiered.Change {
-	return split(hours, func(part map[string]int64) tiered.Change { return tiered.Change{Hours: part} })
+func hourChanges(hours map[string]int64) []backupformat.Change {
+	return split(hours, func(part map[string]int64) backupformat.Change { return backupformat.Change{Hours: part} })
 }
 
 // split divides values by topic among changes of about changeBytes.
-func split(values map[string]int64, change func(part map[string]int64) tiered.Change) (changes []tiered.Change) {
+func split(values map[string]int64, change func(part map[string]int64) backupformat.Change) (changes []backupformat.Change) {
 	var part map[string]int64
 	size := changeBytes
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -158,7 +158,7 @@ func split(values map[string]int64, change func(part map[string]int64) tiered.Ch
 }
 
 // raiseFloors expires the messages that are older than their topic's retention and no longer local.
-func (m *term) raiseFloors(c *tiered.Catalog) []tiered.Change {
+func (m *term) raiseFloors(c *backupformat.Catalog) []backupformat.Change {
 	old := c.Files[:len(c.Files)-len(c.After(m.deps.Store.Begin()))]
 	if len(old) == 0 {
 		return nil
@@ -196,14 +196,14 @@ func (m *term) dropExpired(ctx context.Context) (failed error) {
 		return err
 	}
 	c := m.catalog.Load()
-	var changed []tiered.File
+	var changed []backupformat.File
 	for _, f := range c.Files {
-		if !slices.ContainsFunc(f.Classes, func(class tiered.Class) bool { return c.Topics[class.Witness].Floor >= f.End }) {
+		if !slices.ContainsFunc(f.Classes, func(class backupformat.Class) bool { return c.Topics[class.Witness].Floor >= f.End }) {
 			continue
 		}
 		classes, err := m.liveClasses(ctx, c, &f)
 		if err != nil {
-			if failed = err; !tiered.IsLost(err) {
+			if failed = err; !backupformat.IsLost(err) {
 				break
 			}
 			continue
@@ -212,10 +212,10 @@ func (m *term) dropExpired(ctx context.Context) (failed error) {
 		changed = append(changed, f)
 	}
 	for files := range slices.Chunk(changed, dropsMax) {
-		err := m.commit(ctx, func(now *tiered.Catalog) (changes []tiered.Change) {
+		err := m.commit(ctx, func(now *backupformat.Catalog) (changes []backupformat.Change) {
 			for i, f := range files {
 				if listed := now.At(f.Begin); listed != nil && listed.Name == f.Name && len(listed.Lost) == len(f.Lost) {
-					changes = append(changes, tiered.Change{File: &files[i]})
+					changes = append(changes, backupformat.Change{File: &files[i]})
 				}
 			}
 			return changes
@@ -228,9 +228,9 @@ func (m *term) dropExpired(ctx context.Context) (failed error) {
 }
 
 // liveClasses returns a file's classes that are still needed, each with the topic that needs it longest.
-func (m *term) liveClasses(ctx context.Context, c *tiered.Catalog, f *tiered.File) (live []tiered.Class, err error) {
+func (m *term) liveClasses(ctx context.Context, c *backupformat.Catalog, f *backupformat.File) (live []backupformat.Class, err error) {
 	dir, err := f.ReadDirectory(ctx, m.bucket)
-	if tiered.IsLost(err) && m.allExpired(c, f) {
+	if backupformat.IsLost(err) && m.allExpired(c, f) {
 		return nil, nil
 	}
 	if err != nil {
@@ -251,7 +251,7 @@ func (m *term) liveClasses(ctx context.Context, c *tiered.Catalog, f *tiered.Fil
 }
 
 // allExpired reports whether no topic can have a live message in a file.
-func (m *term) allExpired(c *tiered.Catalog, f *tiered.File) bool {
+func (m *term) allExpired(c *backupformat.Catalog, f *backupformat.File) bool {
 	for name := range m.deps.Store.Topics() {
 		if archive.Covers(name) && m.floor(c, name) < f.End {
 			return false

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 )
 
 // An ordinary deletion round first stores manifests without the objects that it deletes. A full bucket refuses those, so there deletion
@@ -30,14 +30,14 @@ type space struct {
 	bytes     int64 // of the last object that was refused
 	refusedAt time.Time
 	// exhausted is the catalog with which makeRoom last found nothing to delete.
-	exhausted *tiered.Catalog
+	exhausted *backupformat.Catalog
 
 	notice   string
 	noticeAt time.Time
 }
 
 // note records the outcome of a put, and reports whether a deletion round may help.
-func (s *space) note(bytes int64, err error, c *tiered.Catalog) bool {
+func (s *space) note(bytes int64, err error, c *backupformat.Catalog) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -61,7 +61,7 @@ func (s *space) wanted() int64 {
 	return s.bytes
 }
 
-func (s *space) exhaust(c *tiered.Catalog) {
+func (s *space) exhaust(c *backupformat.Catalog) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.exhausted = c
@@ -90,7 +90,7 @@ func (m *term) put(ctx context.Context, attempts int, name string, content []byt
 		if m.space.note(int64(len(content)), err, m.catalog.Load()) {
 			m.soon(deletionJob)
 		}
-		if err == nil || attempt == attempts || errors.Is(err, tiered.ErrStalled) || !lifecycle.Sleep(ctx, putPause<<(attempt-1)) {
+		if err == nil || attempt == attempts || errors.Is(err, backupformat.ErrStalled) || !lifecycle.Sleep(ctx, putPause<<(attempt-1)) {
 			return err
 		}
 	}
@@ -157,7 +157,7 @@ func (s *sweeper) spareRestored(ctx context.Context, holders []bucket.Object) ([
 		}
 		s.unlisted = held[0]
 	}
-	if i == len(holders)-1 && strings.HasPrefix(c.RestoredFrom, tiered.ManifestDir) {
+	if i == len(holders)-1 && strings.HasPrefix(c.RestoredFrom, backupformat.ManifestDir) {
 		return holders, nil
 	}
 	return slices.Delete(holders, i, i+1), nil
@@ -170,19 +170,19 @@ func (s *sweeper) intendBase(ctx context.Context) (holders []bucket.Object, pend
 	b.turn.Lock()
 	defer b.turn.Unlock()
 	b.begin = max(b.begin, log.Begin())
-	s.base = &tiered.Manifest{Begin: b.begin, End: log.Dispatched().Load(), Catalog: s.catalog.Load()}
-	s.base.Spans = tiered.Clip(b.spans, s.base.Begin, s.base.End)
-	for _, gap := range tiered.Gaps(s.base.Spans, s.base.Begin, s.base.End) {
+	s.base = &backupformat.Manifest{Begin: b.begin, End: log.Dispatched().Load(), Catalog: s.catalog.Load()}
+	s.base.Spans = backupformat.Clip(b.spans, s.base.Begin, s.base.End)
+	for _, gap := range backupformat.Gaps(s.base.Spans, s.base.Begin, s.base.End) {
 		pending += gap.To - gap.From
 	}
-	points, err := tiered.Points(ctx, s.bucket)
+	points, err := backupformat.Points(ctx, s.bucket)
 	if err != nil {
 		return nil, 0, err
 	}
 	for _, p := range points {
 		holders = append(holders, p.Object)
 	}
-	manifests, err := tiered.Manifests(ctx, s.bucket)
+	manifests, err := backupformat.Manifests(ctx, s.bucket)
 	return append(holders, manifests...), pending, err
 }
 
@@ -196,7 +196,7 @@ func sizeOf(objects []bucket.Object) (bytes int64) {
 // dropHolders deletes restore points and manifests with the objects that they hold, until there is room. The newest manifest stays.
 func (s *sweeper) dropHolders(ctx context.Context, holders []bucket.Object, held [][]bucket.Object, wanted, pending int64) error {
 	var last []bucket.Object // what only the newest manifest holds
-	if n := len(holders) - 1; n >= 0 && strings.HasPrefix(holders[n].Name, tiered.ManifestDir) {
+	if n := len(holders) - 1; n >= 0 && strings.HasPrefix(holders[n].Name, backupformat.ManifestDir) {
 		last = s.expendable(holders[n].Name, held[n], pending-sizeOf(slices.Concat(held[:n]...)))
 		holders, held = holders[:n], held[:n]
 	}
@@ -232,7 +232,7 @@ func (s *sweeper) dropOldest(ctx context.Context, holders []bucket.Object, held 
 		if err := s.removeAll(ctx, held[i]); err != nil { // also for one that stays, which then lacks them
 			return err
 		}
-		if s.freed > freed && (strings.HasPrefix(holders[i].Name, tiered.PointDir) || s.promised(holders[i].Name)) {
+		if s.freed > freed && (strings.HasPrefix(holders[i].Name, backupformat.PointDir) || s.promised(holders[i].Name)) {
 			dropped = true
 			s.deps.Logger.Warn("the bucket is full; dropped the oldest restore point", "restore_point", holders[i].Name)
 		}
@@ -264,19 +264,19 @@ func (s *sweeper) dropLast(ctx context.Context, last []bucket.Object, alone bool
 	return errors.Join(refused, s.removeAll(ctx, last))
 }
 
-func isPiece(o bucket.Object) bool { return strings.HasPrefix(o.Name, tiered.LogDir) }
+func isPiece(o bucket.Object) bool { return strings.HasPrefix(o.Name, backupformat.LogDir) }
 
 // probe stores an empty object. A bucket that refuses it is over its quota by an unknown amount, so what is deleted need not become room.
 func (s *sweeper) probe(ctx context.Context) error {
-	if err := s.bucket.Put(ctx, tiered.ProbeName, nil); err != nil {
+	if err := s.bucket.Put(ctx, backupformat.ProbeName, nil); err != nil {
 		return err
 	}
-	return s.removeAll(ctx, []bucket.Object{{Name: tiered.ProbeName}})
+	return s.removeAll(ctx, []bucket.Object{{Name: backupformat.ProbeName}})
 }
 
 // promised reports whether a manifest may be of a log that a restore or an election has replaced, and is still being kept for that reason.
 func (s *sweeper) promised(manifest string) bool {
-	w, _ := tiered.WriterOf(manifest)
+	w, _ := backupformat.WriterOf(manifest)
 	return w != s.writer && s.deps.Now().UnixMilli() < s.base.Catalog.KeepUntil
 }
 

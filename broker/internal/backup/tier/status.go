@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -94,7 +94,7 @@ const probeTimeout = 2 * time.Second
 func (t *Tier) Probe(ctx context.Context, mayBeEmpty bool) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	all, err := tiered.Manifests(ctx, t.bucket)
+	all, err := backupformat.Manifests(ctx, t.bucket)
 	if err == nil && len(all) == 0 && !mayBeEmpty {
 		err = errors.New("its tieredStoreUrl has no manifest")
 	}
@@ -102,7 +102,7 @@ func (t *Tier) Probe(ctx context.Context, mayBeEmpty bool) error {
 }
 
 // Restored returns the last restore of this log, if there was one.
-func (t *Tier) Restored() (r tiered.Restoration, restored bool) {
+func (t *Tier) Restored() (r backupformat.Restoration, restored bool) {
 	r = t.catalog.Load().Restoration()
 	return r, r.Generation > 1 && r.End > 0
 }

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 )
 
 // deleteExpired is one deletion round.
@@ -31,7 +31,7 @@ func (m *term) deleteExpired(ctx context.Context) error {
 // sweeper deletes the objects that no stored manifest, restore point or later manifest lists.
 type sweeper struct {
 	*term
-	base *tiered.Manifest
+	base *backupformat.Manifest
 	// attempts counts those of the archiver that had ended before base. A later one's objects may yet be listed.
 	attempts int64
 	// keep protects everything that earlier writers have stored.
@@ -39,7 +39,7 @@ type sweeper struct {
 
 	// unlisted are the objects that base does not need, and superseded the pieces that a longer one covers.
 	unlisted, superseded []bucket.Object
-	census               *tiered.Census
+	census               *backupformat.Census
 
 	freed    int64 // bytes
 	refusal  error // of the first deletion that failed
@@ -78,7 +78,7 @@ func (m *term) sweep(ctx context.Context) (freed int64, err error) {
 }
 
 // storeBase makes a backup, and returns the restore points. Any further one is of that backup or a later one.
-func (s *sweeper) storeBase(ctx context.Context) ([]tiered.Point, error) {
+func (s *sweeper) storeBase(ctx context.Context) ([]backupformat.Point, error) {
 	s.backup.turn.Lock()
 	defer s.backup.turn.Unlock()
 	lost, err := s.lostManifest(ctx)
@@ -88,7 +88,7 @@ func (s *sweeper) storeBase(ctx context.Context) ([]tiered.Point, error) {
 	if s.base = s.backup.last; err != nil {
 		return nil, err
 	}
-	points, err := tiered.Points(ctx, s.bucket)
+	points, err := backupformat.Points(ctx, s.bucket)
 	if err == nil {
 		s.points.list(points)
 	}
@@ -101,7 +101,7 @@ func (m *term) lostManifest(ctx context.Context) (bool, error) {
 	if last == nil {
 		return false, nil
 	}
-	all, err := tiered.Manifests(ctx, m.bucket)
+	all, err := backupformat.Manifests(ctx, m.bucket)
 	if err != nil || slices.ContainsFunc(all, func(o bucket.Object) bool { return o.Name == last.Name }) {
 		return false, err
 	}
@@ -110,15 +110,17 @@ func (m *term) lostManifest(ctx context.Context) (bool, error) {
 }
 
 // owns reports whether an object is this master's to delete.
-func (s *sweeper) owns(name string) (w tiered.Writer, owned bool) {
-	w, ok := tiered.WriterOf(name)
+func (s *sweeper) owns(name string) (w backupformat.Writer, owned bool) {
+	w, ok := backupformat.WriterOf(name)
 	return w, ok && (w == s.writer || w.Before(s.writer) && !s.keep)
 }
 
 // lists reports whether a manifest needs an object of the log or of the archive.
-func lists(m *tiered.Manifest, name string) bool {
-	if p, ok := tiered.ParsePiece(name); ok {
-		return slices.ContainsFunc(m.Spans, func(span tiered.Span) bool { return span.Writer == p.Writer && span.From < p.To && p.From < span.To })
+func lists(m *backupformat.Manifest, name string) bool {
+	if p, ok := backupformat.ParsePiece(name); ok {
+		return slices.ContainsFunc(m.Spans, func(span backupformat.Span) bool {
+			return span.Writer == p.Writer && span.From < p.To && p.From < span.To
+		})
 	}
 	_, listed := m.Catalog.Lists(name)
 	return listed
@@ -127,9 +129,9 @@ func lists(m *tiered.Manifest, name string) bool {
 // survey lists the log and the archive.
 func (s *sweeper) survey(ctx context.Context) error {
 	var longest bucket.Object // the whole piece that reaches furthest so far
-	var reach tiered.Piece
-	err := s.bucket.List(ctx, tiered.LogDir, func(o bucket.Object) error {
-		p, ok := tiered.ParsePiece(o.Name)
+	var reach backupformat.Piece
+	err := s.bucket.List(ctx, backupformat.LogDir, func(o bucket.Object) error {
+		p, ok := backupformat.ParsePiece(o.Name)
 		switch _, owned := s.owns(o.Name); {
 		case !ok || !owned:
 		case !lists(s.base, o.Name) && (p.Writer != s.writer || p.To <= s.base.Begin):
@@ -147,15 +149,15 @@ func (s *sweeper) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.census = tiered.NewCensus(s.base.Catalog)
-	return tiered.EachFile(ctx, s.bucket, func(objects []bucket.Object) error {
+	s.census = backupformat.NewCensus(s.base.Catalog)
+	return backupformat.EachFile(ctx, s.bucket, func(objects []bucket.Object) error {
 		s.census.Take(objects)
 		var listed []string
 		if f := s.base.Catalog.FileOf(objects[0].Name); f != nil {
 			listed = f.Objects()
 		}
 		for _, o := range objects {
-			if w, owned := s.owns(o.Name); owned && !slices.Contains(listed, o.Name) && (w != s.writer || tiered.AttemptOf(o.Name) <= s.attempts) {
+			if w, owned := s.owns(o.Name); owned && !slices.Contains(listed, o.Name) && (w != s.writer || backupformat.AttemptOf(o.Name) <= s.attempts) {
 				s.unlisted = append(s.unlisted, o)
 			}
 		}
@@ -168,11 +170,11 @@ func (s *sweeper) survey(ctx context.Context) error {
 func (s *sweeper) divide(ctx context.Context, holders []bucket.Object) ([][]bucket.Object, error) {
 	held, rest := make([][]bucket.Object, len(holders)+1), slices.Clone(s.unlisted)
 	for i := len(holders) - 1; i >= 0 && len(rest) > 0; i-- {
-		m, err := tiered.ReadManifest(ctx, s.bucket, holders[i])
+		m, err := backupformat.ReadManifest(ctx, s.bucket, holders[i])
 		switch {
 		case errors.Is(err, bucket.ErrNotFound):
 			continue
-		case tiered.IsLost(err):
+		case backupformat.IsLost(err):
 			s.deps.Logger.Warn("a restore point or manifest is damaged; nothing is deleted until it expires", "error", err)
 		case err != nil:
 			return nil, err
@@ -190,7 +192,7 @@ func (s *sweeper) divide(ctx context.Context, holders []bucket.Object) ([][]buck
 }
 
 // removeUnneeded deletes the expired restore points, and then what none of the others needs.
-func (s *sweeper) removeUnneeded(ctx context.Context, points []tiered.Point) error {
+func (s *sweeper) removeUnneeded(ctx context.Context, points []backupformat.Point) error {
 	n := s.expiredPoints(points)
 	var expired, live []bucket.Object
 	for i, p := range points {
@@ -216,7 +218,7 @@ func (s *sweeper) removeUnneeded(ctx context.Context, points []tiered.Point) err
 func (m *term) relistPoints(ctx context.Context) error {
 	m.backup.turn.Lock()
 	defer m.backup.turn.Unlock()
-	points, err := tiered.Points(ctx, m.bucket)
+	points, err := backupformat.Points(ctx, m.bucket)
 	if err == nil {
 		m.points.list(points)
 	}
@@ -266,7 +268,7 @@ func (s *sweeper) removeAll(ctx context.Context, objects []bucket.Object) error 
 			s.freed += o.Size
 			continue
 		}
-		if s.refusal, s.refusals = cmp.Or(s.refusal, err), s.refusals+1; ctx.Err() != nil || errors.Is(err, tiered.ErrStalled) {
+		if s.refusal, s.refusals = cmp.Or(s.refusal, err), s.refusals+1; ctx.Err() != nil || errors.Is(err, backupformat.ErrStalled) {
 			return err
 		}
 		if s.refusals%refusalsPerCheck == 0 {
@@ -286,7 +288,7 @@ func (s *sweeper) sweepManifests(ctx context.Context) error {
 	if len(kept) < manifestsKept {
 		return nil
 	}
-	all, err := tiered.Manifests(ctx, s.bucket)
+	all, err := backupformat.Manifests(ctx, s.bucket)
 	if err != nil {
 		return err
 	}
@@ -313,11 +315,11 @@ func (s *sweeper) repairLog(ctx context.Context) error {
 }
 
 // forgetLost has the next backup upload what a chain lacks of a manifest's log. It requires the turn.
-func (m *term) forgetLost(of *tiered.Manifest, chain []tiered.Link) {
+func (m *term) forgetLost(of *backupformat.Manifest, chain []backupformat.Link) {
 	b := &m.backup
-	for _, gap := range tiered.Gaps(tiered.Covered(chain), of.Begin, of.End) {
+	for _, gap := range backupformat.Gaps(backupformat.Covered(chain), of.Begin, of.End) {
 		m.deps.Logger.Error("the bucket has lost a part of the backup; uploading it again", "from_offset", gap.From, "to_offset", gap.To)
-		b.spans, b.small = slices.Concat(tiered.Clip(b.spans, 0, gap.From), tiered.Clip(b.spans, gap.To, b.last.End)), nil
+		b.spans, b.small = slices.Concat(backupformat.Clip(b.spans, 0, gap.From), backupformat.Clip(b.spans, gap.To, b.last.End)), nil
 		b.repairing = true
 		m.soon(backupJob)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/replication"
 	"github.com/quorate/quorate/store"
@@ -56,11 +56,11 @@ type term struct {
 	backupTime atomic.Int64
 	pieces     atomic.Int64
 	spanBytes  atomic.Int64
-	invalid    atomic.Pointer[[]tiered.InvalidRecord] // of the last manifest
+	invalid    atomic.Pointer[[]backupformat.InvalidRecord] // of the last manifest
 
 	claiming lifecycle.SlowMutex
-	writer   tiered.Writer // set once by claim
-	before   tiered.Writer // of the term that this one has replaced within the epoch, or ""
+	writer   backupformat.Writer // set once by claim
+	before   backupformat.Writer // of the term that this one has replaced within the epoch, or ""
 
 	backup   backup
 	archiver archiver

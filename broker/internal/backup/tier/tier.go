@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 )
@@ -80,13 +80,13 @@ type Tier struct {
 	// ignored means that the operator has given the archive up.
 	ignored atomic.Bool
 
-	catalog  atomic.Pointer[tiered.Catalog]
+	catalog  atomic.Pointer[backupformat.Catalog]
 	compared atomic.Bool // with the master's
 	unread   atomic.Bool // a record has waited for its repair since the start
 
-	applying lifecycle.SlowMutex // held while the catalog changes or is saved
-	saved    *tiered.Catalog     // guarded by applying
-	fileSize atomic.Int64        // of the snapshot
+	applying lifecycle.SlowMutex   // held while the catalog changes or is saved
+	saved    *backupformat.Catalog // guarded by applying
+	fileSize atomic.Int64          // of the snapshot
 
 	committing chan struct{} // held from the planning of changes until they are applied
 
@@ -111,7 +111,7 @@ func Open(cfg Config, live Reloadable, deps Deps) (*Tier, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.bucket.objects = tiered.Timed{Bucket: objects}
+		t.bucket.objects = backupformat.Timed{Bucket: objects}
 	}
 	t.Archive = archive.New(deps.Store, source{t}, t.bucket, cfg.CacheBytes, deps.Limits, deps.Logger)
 	if err := t.load(); err != nil {
@@ -161,7 +161,7 @@ func (t *Tier) MayLead() error {
 }
 
 func (t *Tier) checkUnused(ctx context.Context) error {
-	switch all, err := tiered.Manifests(ctx, t.bucket); {
+	switch all, err := backupformat.Manifests(ctx, t.bucket); {
 	case err != nil:
 		return fmt.Errorf("cannot check whether tieredStoreUrl has a backup of this replica group: %w", err)
 	case len(all) > 0:
@@ -173,10 +173,10 @@ func (t *Tier) checkUnused(ctx context.Context) error {
 // source implements archive.Source.
 type source struct{ *Tier }
 
-var noCatalog = &tiered.Catalog{}
+var noCatalog = &backupformat.Catalog{}
 
 // Catalog returns nil while records may be missing from it.
-func (t source) Catalog() *tiered.Catalog {
+func (t source) Catalog() *backupformat.Catalog {
 	switch c := t.catalog.Load(); {
 	case t.ignored.Load() || !t.cfg.On() && len(c.Files) == 0 && !c.Incomplete:
 		return noCatalog

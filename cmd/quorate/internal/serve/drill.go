@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/ops/recovery"
 	"github.com/quorate/quorate/remoting"
 )
@@ -62,7 +62,7 @@ func NewBackupDrill() *cobra.Command {
 	return cmd
 }
 
-func (j *tierJob) drill(ctx context.Context, dir string) (report tiered.Report, topics []recovery.TopicRead, err error) {
+func (j *tierJob) drill(ctx context.Context, dir string) (report backupformat.Report, topics []recovery.TopicRead, err error) {
 	keys := map[string]string{
 		"tieredStoreReadOnly": "true", "fileReservedTime": "876000", "cleanFileForciblyEnable": "false", "scrubBytesPerSecond": "0",
 		"messageIndexEnable": "false", "maxTransferCountOnMessageInMemory": "1024", "maxTransferCountOnMessageInDisk": "1024",
@@ -79,7 +79,7 @@ func (j *tierJob) drill(ctx context.Context, dir string) (report tiered.Report, 
 	}
 	o, store := j.options("restoring"), j.cfg.Store
 	o.Drill, o.Partial, store.RootDir, store.CommitLogDir = true, true, dir, ""
-	if report, err = tiered.Restore(ctx, j.objects, store, o); err != nil {
+	if report, err = backupformat.Restore(ctx, j.objects, store, o); err != nil {
 		return report, nil, err
 	}
 	j.checkPasswords(&report)
@@ -92,7 +92,7 @@ func (j *tierJob) drill(ctx context.Context, dir string) (report tiered.Report, 
 	return report, topics, errors.Join(err, client.Close(), node.Stop())
 }
 
-func (j *tierJob) emitDrill(cmd *cobra.Command, r tiered.Report, topics []recovery.TopicRead) error {
+func (j *tierJob) emitDrill(cmd *cobra.Command, r backupformat.Report, topics []recovery.TopicRead) error {
 	t, messages := cli.NewTable("topic", "queues", "messages", "oldest", "newest"), int64(0)
 	for _, read := range topics {
 		t.Add(read.Topic, read.Queues, read.Messages, cli.Millis(read.Oldest), cli.Millis(read.Newest))

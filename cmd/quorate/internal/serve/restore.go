@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -99,16 +99,16 @@ func interruptible(cmd *cobra.Command, work func(ctx context.Context, ask func(f
 }
 
 func (j *restoreJob) restoreGroup(cmd *cobra.Command) error {
-	var report tiered.Report
+	var report backupformat.Report
 	var refused error
 	interrupted, err := interruptible(cmd, func(ctx context.Context, ask func(func() error) error) (err error) {
 		o := j.options("restoring")
 		o.Drill, o.Partial = j.cfg.Tier.ReadOnly, j.partial
-		o.Chosen = func(r tiered.Report) error {
+		o.Chosen = func(r backupformat.Report) error {
 			refused = ask(func() error { return j.confirm(cmd, r) })
 			return refused
 		}
-		report, err = tiered.Restore(ctx, j.objects, j.cfg.Store, o)
+		report, err = backupformat.Restore(ctx, j.objects, j.cfg.Store, o)
 		return err
 	})
 	result, name, root := j.fields(report), j.cfg.Identity.Name, j.cfg.Store.RootDir
@@ -122,11 +122,11 @@ func (j *restoreJob) restoreGroup(cmd *cobra.Command) error {
 		return refused
 	case interrupted:
 		return j.failure("restore", errors.New("interrupted; run the command again, and it resumes"))
-	case errors.Is(err, tiered.ErrLogIncomplete):
+	case errors.Is(err, backupformat.ErrLogIncomplete):
 		lines := append([]string{fmt.Sprintf("the restore of %s into %s is unfinished: %v", name, root, err)}, describeReport(report)...)
 		return emitReport(cmd, report, result, append(lines, lostPieces,
 			"Put the objects back and run the command again, or add --partial to restore everything else."))
-	case err != nil && tiered.CheckRestored(vfs.OS(), root) != nil:
+	case err != nil && backupformat.CheckRestored(vfs.OS(), root) != nil:
 		return j.failure("restore", fmt.Errorf("%w; run the command again, and it resumes", err))
 	case err != nil:
 		return j.failure("restore", err)
@@ -162,7 +162,7 @@ const lostPieces = "The archive replaces the messages of lost pieces where it ha
 	"One without its state starts again empty; its messages remain in the parent topic."
 
 // confirm also asks in a script, where a drill with a misspelled key would take the bucket from the running group.
-func (j *restoreJob) confirm(cmd *cobra.Command, r tiered.Report) error {
+func (j *restoreJob) confirm(cmd *cobra.Command, r backupformat.Report) error {
 	if !j.cfg.Tier.ReadOnly {
 		cli.Note(cmd, "warning: the restored broker takes %s over: any replica group %s that still runs refuses sends, stops backing up and archiving, "+
 			"and may lose its archive; for a drill, use quorate backup drill", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)
@@ -172,13 +172,13 @@ func (j *restoreJob) confirm(cmd *cobra.Command, r tiered.Report) error {
 		}
 	}
 	if j.dryRun {
-		return cmp.Or(tiered.CheckEmpty(cmd.Context(), j.cfg.Store), errDryRun)
+		return cmp.Or(backupformat.CheckEmpty(cmd.Context(), j.cfg.Store), errDryRun)
 	}
 	return cli.Confirm(cmd, j.yes || j.cfg.Tier.ReadOnly, "restore "+j.cfg.Identity.Name+" into "+j.cfg.Store.RootDir)
 }
 
 // precautions are the steps without which the restored broker would not start, or would lose messages or users.
-func (j *tierJob) precautions(r tiered.Report, locked bool) (steps []string) {
+func (j *tierJob) precautions(r backupformat.Report, locked bool) (steps []string) {
 	if own := j.cfg.Live.Tier.ReservedHours; own < r.ReservedHours && !j.cfg.Tier.ReadOnly {
 		steps = append(steps, fmt.Sprintf("Set tieredStoreFileReservedTime=%d on all brokers, as the replica group had it. With %d, older archived messages are deleted.",
 			r.ReservedHours, own))

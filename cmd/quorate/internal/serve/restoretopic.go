@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/ops/recovery"
 )
 
@@ -20,11 +20,11 @@ import (
 func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 	return cli.WithGroup(cmd, j.cfg.Identity.Name, func(_ context.Context, g recovery.Group) error {
 		resend := &recovery.Resend{Group: g, Topic: j.topic, Target: cmp.Or(j.target, j.topic), Sent: j.skip, DryRun: j.dryRun}
-		var report tiered.Report
+		var report backupformat.Report
 		var refused error
 		began := false
 		interrupted, err := interruptible(cmd, func(ctx context.Context, ask func(func() error) error) (err error) {
-			resend.Confirm = func(r tiered.Report, master string, warnings []string) error {
+			resend.Confirm = func(r backupformat.Report, master string, warnings []string) error {
 				refused = ask(func() error { return j.confirmTopic(cmd, resend, r, master, warnings) })
 				began = refused == nil && !j.dryRun
 				return refused
@@ -42,7 +42,7 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 		case err != nil && began && len(report.Damage) > 0: // a count of messages is no position then
 			return j.failure("restore a topic of", fmt.Errorf("%w; objects are also damaged or missing, so run quorate backup verify, "+
 				"and then start over under another name with --as", err))
-		case err != nil && began && !strings.HasPrefix(report.Manifest, tiered.PointDir): // a running master soon deletes that manifest
+		case err != nil && began && !strings.HasPrefix(report.Manifest, backupformat.PointDir): // a running master soon deletes that manifest
 			return j.failure("restore a topic of", fmt.Errorf("%w; another run sends at least the first %d messages again, so use another name with --as",
 				err, resend.Done))
 		case err != nil && began:
@@ -55,7 +55,7 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 	})
 }
 
-func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *recovery.Resend, r tiered.Report, master string, warnings []string) error {
+func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *recovery.Resend, r backupformat.Report, master string, warnings []string) error {
 	for _, warning := range warnings {
 		cli.Note(cmd, "warning: %s", warning)
 	}
@@ -63,7 +63,7 @@ func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *recovery.Resend, r
 		fmt.Sprintf("send the messages that topic %s had at %v to topic %s at %s", j.topic, cli.RFC3339(r.BackupTime), resend.Target, master))
 }
 
-func (j *restoreJob) emitTopic(cmd *cobra.Command, resend *recovery.Resend, r tiered.Report) error {
+func (j *restoreJob) emitTopic(cmd *cobra.Command, resend *recovery.Resend, r backupformat.Report) error {
 	verb, count := "sent", max(resend.Done-j.skip, 0)
 	if j.dryRun {
 		verb = "would send"

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/tiered"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -88,22 +88,22 @@ func (j *tierJob) addClusterSettings() {
 	}
 }
 
-func (j *tierJob) options(operation string) tiered.Options {
-	return tiered.Options{
+func (j *tierJob) options(operation string) backupformat.Options {
+	return backupformat.Options{
 		Manifest: j.manifest, At: j.at, Progress: cli.NewProgress(j.flags.cmd, operation, "bytes"),
 		Retrying: func(err error) { cli.Note(j.flags.cmd, "warning: waiting for the bucket: %v", err) },
 	}
 }
 
 func (j *tierJob) failure(verb string, err error) error {
-	if errors.Is(err, tiered.ErrNoManifest) && j.settings.values["brokerName"] == "" {
+	if errors.Is(err, backupformat.ErrNoManifest) && j.settings.values["brokerName"] == "" {
 		err = fmt.Errorf("%w: it is not set, so the host name was used; add --set brokerName=NAME, which is broker-a for quorate standalone", err)
 	}
 	return fmt.Errorf("cannot %s %s from %s: %w", verb, j.cfg.Identity.Name, j.cfg.Tier.Bucket.URL, err)
 }
 
 // checkPasswords adds to the damage if the configuration cannot decrypt the backup's passwords, and reports whether it has.
-func (j *tierJob) checkPasswords(r *tiered.Report) (locked bool) {
+func (j *tierJob) checkPasswords(r *backupformat.Report) (locked bool) {
 	content := r.Files["config/aclUsers.json"]
 	if content == nil {
 		return false
@@ -121,14 +121,14 @@ func (j *tierJob) checkPasswords(r *tiered.Report) (locked bool) {
 }
 
 // fields has the camelCase keys of backup status.
-func (j *tierJob) fields(r tiered.Report) cli.Fields {
+func (j *tierJob) fields(r backupformat.Report) cli.Fields {
 	return cli.Fields{
 		"brokerName": j.cfg.Identity.Name, "url": j.cfg.Tier.Bucket.URL, "manifest": r.Manifest, "backupTime": r.BackupTime,
 		"logBegin": r.LogBegin, "logEnd": r.LogEnd, "records": r.Records, "archivedFiles": r.ArchivedFiles, "objects": r.Objects, "bytes": r.Bytes,
 	}
 }
 
-func describeBackup(r tiered.Report) []string {
+func describeBackup(r backupformat.Report) []string {
 	if r.Manifest == "" { // it is damaged
 		return nil
 	}
@@ -144,7 +144,7 @@ func describeBackup(r tiered.Report) []string {
 }
 
 // describeReport is describeBackup with the damage.
-func describeReport(r tiered.Report) []string {
+func describeReport(r backupformat.Report) []string {
 	lines := describeBackup(r)
 	for _, damage := range r.Damage {
 		lines = append(lines, "  damage       "+terminal.Line(damage))
@@ -156,7 +156,7 @@ func describeReport(r tiered.Report) []string {
 }
 
 // emitReport prints a result, and fails if the report has damage.
-func emitReport(cmd *cobra.Command, r tiered.Report, result cli.Fields, lines []string) error {
+func emitReport(cmd *cobra.Command, r backupformat.Report, result cli.Fields, lines []string) error {
 	lost := []protocol.LostMessages{}
 	for _, l := range r.Lost {
 		lost = append(lost, protocol.LostMessages{Topic: l.Topic, QueueID: l.QueueID, First: l.From, Last: l.To - 1})
@@ -180,7 +180,7 @@ func NewBackupList() *cobra.Command {
 			if err := j.open(args[0]); err != nil {
 				return err
 			}
-			all, err := tiered.List(cmd.Context(), j.objects)
+			all, err := backupformat.List(cmd.Context(), j.objects)
 			if err != nil {
 				return j.failure("list the restore points of", err)
 			}
@@ -191,7 +191,7 @@ func NewBackupList() *cobra.Command {
 	return cmd
 }
 
-func printPoints(cmd *cobra.Command, all []tiered.Listed) (err error) {
+func printPoints(cmd *cobra.Command, all []backupformat.Listed) (err error) {
 	t, rows, damaged := cli.NewTable("time", "kind", "log size", "archived files", "name", "damage"), []cli.Fields{}, false
 	for _, p := range all {
 		kind := "manifest"
@@ -228,7 +228,7 @@ func NewBackupVerify() *cobra.Command {
 			if err := j.open(args[0]); err != nil {
 				return err
 			}
-			report, err := tiered.Verify(cmd.Context(), j.objects, j.options("verifying"))
+			report, err := backupformat.Verify(cmd.Context(), j.objects, j.options("verifying"))
 			if err != nil {
 				return j.failure("verify", err)
 			}

@@ -1,6 +1,6 @@
-// Package tiered defines the objects of a replica group's backup and archive (docs/development/formats/tiered-storage.md), and verifies and
+// Package backupformat defines the objects of a replica group's backup and archive (docs/development/formats/tiered-storage.md), and verifies and
 // restores them without a broker.
-package tiered
+package backupformat
 
 import (
 	"crypto/rand"

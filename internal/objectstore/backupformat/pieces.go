@@ -1,4 +1,4 @@
-package tiered
+package backupformat
 
 import (
 	"cmp"
