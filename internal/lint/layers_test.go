@@ -181,7 +181,7 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/objectstore/backupformat/") { // restores a store, for brokers and commands
 		allowed = []string{"store", "message", "ha"}
 	}
-	if strings.HasPrefix(s.rel, "internal/ops/mirror/") || strings.HasPrefix(s.rel, "internal/ops/clusterconfig/") { // a client, for commands and the console
+	if strings.HasPrefix(s.rel, "internal/ops/mirror/") || strings.HasPrefix(s.rel, "internal/ops/settingschange/") { // a client, for commands and the console
 		allowed = []string{"admin", "remoting", "protocol", "message"}
 	}
 	if strings.HasPrefix(s.rel, "internal/ops/metachange/") || strings.HasPrefix(s.rel, "internal/ops/resources/") { // clients, for commands and the console

@@ -18,7 +18,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
@@ -33,26 +33,26 @@ type values = clustersettings.Values
 type settings struct {
 	*cluster.Cluster
 
-	target clusterconfig.Cluster
+	target settingschange.Cluster
 }
 
 func settingsOf(rig *cluster.Cluster) settings {
-	return settings{rig, clusterconfig.Cluster{Admin: rig.Admin(), RPC: rig.Client}}
+	return settings{rig, settingschange.Cluster{Admin: rig.Admin(), RPC: rig.Client}}
 }
 
-func (s settings) try(set values, unset ...string) (plan clusterconfig.Plan, err error) {
-	_, err = s.target.Apply(s.Context(), clusterconfig.Change{Set: set, Unset: unset}, func(p clusterconfig.Plan) error { plan = p; return nil })
+func (s settings) try(set values, unset ...string) (plan settingschange.Plan, err error) {
+	_, err = s.target.Apply(s.Context(), settingschange.Change{Set: set, Unset: unset}, func(p settingschange.Plan) error { plan = p; return nil })
 	return plan, err
 }
 
-func (s settings) change(set values, unset ...string) clusterconfig.Plan {
+func (s settings) change(set values, unset ...string) settingschange.Plan {
 	s.Helper()
 	plan, err := s.try(set, unset...)
 	require.NoError(s, err)
 	return plan
 }
 
-func (s settings) status() clusterconfig.Status {
+func (s settings) status() settingschange.Status {
 	s.Helper()
 	status, err := s.target.Status(s.Context())
 	require.NoError(s, err)
@@ -121,7 +121,7 @@ func TestSettingsReachRunningAbsentAndNewBrokers(t *testing.T) {
 		g.Settled()
 		absent.Kill()
 		plan := s.change(values{"fileReservedTime": "168", "traceTopicEnable": "TRUE"})
-		require.Equal(t, clusterconfig.Plan{Risks: []string{}, Restart: []string{"traceTopicEnable"}}, plan)
+		require.Equal(t, settingschange.Plan{Risks: []string{}, Restart: []string{"traceTopicEnable"}}, plan)
 		require.Equal(t, "168", s.value(g.Nodes[1], "fileReservedTime"), "the command waits for the running brokers")
 		require.Equal(t, clustersettings.Down, s.row(absent, "fileReservedTime").State)
 		require.Equal(t, clustersettings.Row{
@@ -168,13 +168,13 @@ func TestRefusedSettingsStoreNothing(t *testing.T) {
 				set[key] = value
 			}
 			_, err := s.try(set)
-			require.ErrorIs(t, err, clusterconfig.ErrRefused, setting)
+			require.ErrorIs(t, err, settingschange.ErrRefused, setting)
 			require.ErrorContains(t, err, cause)
 		}
 		_, err := s.try(nil, "fileReservedTim")
-		require.ErrorIs(t, err, clusterconfig.ErrRefused)
+		require.ErrorIs(t, err, settingschange.ErrRefused)
 		declined := errors.New("declined")
-		_, err = s.target.Apply(t.Context(), clusterconfig.Change{Set: values{"deleteWhen": "05"}}, func(clusterconfig.Plan) error { return declined })
+		_, err = s.target.Apply(t.Context(), settingschange.Change{Set: values{"deleteWhen": "05"}}, func(settingschange.Plan) error { return declined })
 		require.ErrorIs(t, err, declined)
 		require.Empty(t, s.entry(rig.NameServers()[0]))
 		require.Equal(t, "04", s.value(g.Nodes[0], "deleteWhen"))
@@ -192,7 +192,7 @@ func TestShorterRetentionSaysWhatExpires(t *testing.T) {
 		s.change(values{"traceOn": "false"})
 		h.Stop(0)
 		check := func(key, value string) string {
-			plan, err := s.target.Check(t.Context(), clusterconfig.Change{Set: values{key: value}})
+			plan, err := s.target.Check(t.Context(), settingschange.Change{Set: values{key: value}})
 			require.NoError(t, err)
 			return strings.Join(plan.Risks, "\n")
 		}
@@ -275,7 +275,7 @@ func TestAChangeReachesABrokerThatStartsDuringItsConfirmation(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		g, s := rig.StaticGroup("g", 2, nil), settingsOf(rig)
 		g.Stop(1)
-		_, err := s.target.Apply(s.Context(), clusterconfig.Change{Set: values{"fileReservedTime": "100"}}, func(clusterconfig.Plan) error {
+		_, err := s.target.Apply(s.Context(), settingschange.Change{Set: values{"fileReservedTime": "100"}}, func(settingschange.Plan) error {
 			g.Nodes[1].Start()
 			time.Sleep(time.Second) // until its own first fetch is over
 			return nil
@@ -378,7 +378,7 @@ func securedSettings(rig *cluster.Cluster) (cluster.Keys, settings) {
 	require.NoError(rig, err)
 	client := remoting.NewClient(remoting.ClientConfig{Dial: rig.Dial, TLS: member}, slog.New(slog.DiscardHandler))
 	rig.Cleanup(func() { require.NoError(rig, client.Close()) })
-	return keys, settings{rig, clusterconfig.Cluster{Admin: admin.New(client, []string{nameServer.Addr()}), RPC: client}}
+	return keys, settings{rig, settingschange.Cluster{Admin: admin.New(client, []string{nameServer.Addr()}), RPC: client}}
 }
 
 // failingBucket gives every broker the same bucket, which fails while down is set.
@@ -436,7 +436,7 @@ func TestBackupIsTurnedOnBySettingAndRestart(t *testing.T) {
 		_, err := s.try(url)
 		require.ErrorContains(t, err, "cannot read the bucket: the bucket is down")
 		down.Store(false)
-		_, err = settingsOf(rig).target.Check(t.Context(), clusterconfig.Change{Set: url})
+		_, err = settingsOf(rig).target.Check(t.Context(), settingschange.Change{Set: url})
 		require.ErrorContains(t, err, "needs the cluster key")
 		s.change(url)
 
@@ -506,7 +506,7 @@ func TestRestartDoesNotLeaveTheArchiveBehind(t *testing.T) {
 		for range 3 {
 			rig.OK(g.SendTo(0, "T", strings.Repeat("x", 500<<10), ""))
 		}
-		third := clusterconfig.Change{Set: values{"tieredStoreUrl": "file://" + t.TempDir()}}
+		third := settingschange.Change{Set: values{"tieredStoreUrl": "file://" + t.TempDir()}}
 		cluster.Wait(t, func() bool {
 			_, err := s.target.Check(t.Context(), third)
 			return err != nil && strings.Contains(err.Error(), "has an archive")

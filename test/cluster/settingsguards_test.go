@@ -13,7 +13,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
@@ -44,7 +44,7 @@ func TestFilesWaitForABucketThatIsNotInEffect(t *testing.T) {
 			return strings.Contains(g.Runtime(0)["retentionBlockedReason"], "tieredStoreUrl is not in effect")
 		})
 		require.Equal(t, "0", g.Runtime(0)["commitLogMinOffset"])
-		plan, err := s.target.Check(t.Context(), clusterconfig.Change{Unset: []string{"tieredStoreUrl"}})
+		plan, err := s.target.Check(t.Context(), settingschange.Change{Unset: []string{"tieredStoreUrl"}})
 		require.NoError(t, err)
 		require.Contains(t, fmt.Sprint(plan.Risks), "files that wait for the archive expire")
 		restart(n)

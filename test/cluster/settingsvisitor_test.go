@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/cluster/inventory"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -36,7 +36,7 @@ type site struct {
 
 func startSite(rig *cluster.Cluster, brokerName string) site {
 	s := site{nameServer: rig.StartNameServer(nil)}
-	s.settings = settings{rig, clusterconfig.Cluster{Admin: admin.New(rig.Client, []string{s.nameServer.Addr()}), RPC: rig.Client}}
+	s.settings = settings{rig, settingschange.Cluster{Admin: admin.New(rig.Client, []string{s.nameServer.Addr()}), RPC: rig.Client}}
 	s.group = s.addGroup(brokerName)
 	s.broker = s.group.Nodes[0]
 	for range 3 {
@@ -258,7 +258,7 @@ func TestNewGroupGetsAChangeThatIsBeingConfirmed(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
 		s := startSite(rig, "g")
 		var later *cluster.Group
-		_, err := s.target.Apply(t.Context(), clusterconfig.Change{Set: values{"fileReservedTime": "100"}}, func(clusterconfig.Plan) error {
+		_, err := s.target.Apply(t.Context(), settingschange.Change{Set: values{"fileReservedTime": "100"}}, func(settingschange.Plan) error {
 			later = s.addGroup("h")
 			time.Sleep(time.Second) // until its own first fetch is over
 			return nil

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -36,12 +36,12 @@ var _ = registerOnce(func(w *world) []action {
 	return []action{{name: "change cluster settings", weight: 2, run: s.change}}
 })
 
-func (s *sharedSettings) target() clusterconfig.Cluster {
-	return clusterconfig.Cluster{Admin: s.admin, RPC: s.operator, Name: clusterName}
+func (s *sharedSettings) target() settingschange.Cluster {
+	return settingschange.Cluster{Admin: s.admin, RPC: s.operator, Name: clusterName}
 }
 
 func (s *sharedSettings) change(r *rand.Rand) bool {
-	change := clusterconfig.Change{Set: clustersettings.Values{}}
+	change := settingschange.Change{Set: clustersettings.Values{}}
 	for _, key := range pick(r, []string{liveKey}, []string{restartKey}, []string{liveKey, restartKey}) {
 		if r.IntN(4) == 0 {
 			change.Unset = append(change.Unset, key)
@@ -52,7 +52,7 @@ func (s *sharedSettings) change(r *rand.Rand) bool {
 	}
 	err := s.amidFault(r, func() error {
 		return s.operate(fmt.Sprintf("cluster config %+v", change), func(ctx context.Context) error {
-			_, err := s.target().Apply(ctx, change, func(clusterconfig.Plan) error { return nil })
+			_, err := s.target().Apply(ctx, change, func(settingschange.Plan) error { return nil })
 			return err
 		})
 	})
@@ -67,7 +67,7 @@ func (s *sharedSettings) change(r *rand.Rand) bool {
 
 // checkBrokers requires one set of values, which each member has applied or waits to apply at its restart.
 func (s *sharedSettings) checkBrokers() {
-	var status clusterconfig.Status
+	var status settingschange.Status
 	var differs string
 	if !poll(recoveryTime, func() bool {
 		var err error

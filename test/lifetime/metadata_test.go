@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/internal/ops/resources"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -77,7 +77,7 @@ func (m *metadata) applyFile() bool {
 	require.NoError(m, err)
 	var plan *resources.Plan
 	replan := func(ctx context.Context) (err error) {
-		plan, err = resources.NewPlan(ctx, clusterconfig.Cluster{Admin: m.admin, RPC: m.operator}, files, false)
+		plan, err = resources.NewPlan(ctx, settingschange.Cluster{Admin: m.admin, RPC: m.operator}, files, false)
 		return err
 	}
 	// Without a difference, nothing waits for the replicas, so the result says nothing about them.

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/console/internal/cluster"
 	"github.com/quorate/quorate/console/internal/login"
 	clusteroperation "github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -120,7 +120,7 @@ func problem(err error) error {
 
 func statusOf(err error) int {
 	switch {
-	case errors.Is(err, cluster.ErrInvalid), errors.Is(err, admin.ErrInvalidReset), errors.Is(err, clusterconfig.ErrRefused),
+	case errors.Is(err, cluster.ErrInvalid), errors.Is(err, admin.ErrInvalidReset), errors.Is(err, settingschange.ErrRefused),
 		admin.Is(err, protocol.InvalidParameter, protocol.MessageIllegal):
 		return http.StatusBadRequest
 	case errors.Is(err, cluster.ErrCredentials):

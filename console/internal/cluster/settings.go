@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 )
 
 // ErrUnconfirmed marks a change of the cluster settings whose risks the caller has not accepted.
@@ -114,7 +114,7 @@ func (v *View) ClusterSettings(ctx context.Context, in *ClusterRef) (ClusterSett
 	})
 }
 
-func (v *View) clusterSettings(status clusterconfig.Status) (all List[ClusterSetting]) {
+func (v *View) clusterSettings(status settingschange.Status) (all List[ClusterSetting]) {
 	values := map[string]string{}
 	for _, row := range status.Rows {
 		if row.Key != "" {
@@ -149,7 +149,7 @@ func (v *View) ChangeSettings(ctx context.Context, in *SettingsRequest) (out Set
 	if err != nil {
 		return out, err
 	}
-	_, err = v.config(in.Body.Cluster).Apply(out.noteWarnings(ctx), change, func(plan clusterconfig.Plan) error {
+	_, err = v.config(in.Body.Cluster).Apply(out.noteWarnings(ctx), change, func(plan settingschange.Plan) error {
 		if out.Risks, out.Restart = plan.Risks, plan.Restart; len(plan.Risks) > 0 && !in.Body.AcceptRisks {
 			return fmt.Errorf("%w:\n%s", ErrUnconfirmed, strings.Join(plan.Risks, "\n"))
 		}
@@ -158,12 +158,12 @@ func (v *View) ChangeSettings(ctx context.Context, in *SettingsRequest) (out Set
 	return out, err
 }
 
-func (v *View) config(name string) clusterconfig.Cluster {
-	return clusterconfig.Cluster{Admin: v.admin, RPC: v.rpc, Name: name}
+func (v *View) config(name string) settingschange.Cluster {
+	return settingschange.Cluster{Admin: v.admin, RPC: v.rpc, Name: name}
 }
 
-func (c SettingsChange) change() (clusterconfig.Change, error) {
-	change := clusterconfig.Change{Set: clustersettings.Values{}, Unset: c.Unset}
+func (c SettingsChange) change() (settingschange.Change, error) {
+	change := settingschange.Change{Set: clustersettings.Values{}, Unset: c.Unset}
 	for _, p := range c.Set {
 		if _, twice := change.Set[p.Key]; twice {
 			return change, invalidf("%.128q is set twice", p.Key)

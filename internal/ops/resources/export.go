@@ -15,12 +15,12 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 )
 
 // Export returns a cluster's resources as a file, without system topics, default values and passwords. It fails unless it can read
 // every replica group, because the file would otherwise limit the resources to the others.
-func Export(ctx context.Context, c clusterconfig.Cluster) ([]byte, error) {
+func Export(ctx context.Context, c settingschange.Cluster) ([]byte, error) {
 	s, err := newSurvey(ctx, c)
 	if err != nil {
 		return nil, err

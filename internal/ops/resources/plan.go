@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/internal/ops/metachange"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 )
 
 // Resource names a topic, group, user, quota or setting.
@@ -56,7 +56,7 @@ type Plan struct {
 
 // NewPlan compares the files with a cluster, and changes nothing. It reads only the kinds of resources that the files name, unless
 // listOthers is set. A replica group that cannot be read is no error here; Missed reports it.
-func NewPlan(ctx context.Context, c clusterconfig.Cluster, files *Files, listOthers bool) (*Plan, error) {
+func NewPlan(ctx context.Context, c settingschange.Cluster, files *Files, listOthers bool) (*Plan, error) {
 	s, err := newSurvey(ctx, c)
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 )
 
 // settingsKey is the section of the cluster settings. Each of its keys is a resource of its own.
@@ -46,7 +46,7 @@ func (p *Plan) planSettings(ctx context.Context) error {
 			p.Unlisted = append(p.Unlisted, Resource{Kind: "setting", Name: name, Brokers: []string{}})
 		}
 	}
-	change := clusterconfig.Change{Set: clustersettings.Values{}}
+	change := settingschange.Change{Set: clustersettings.Values{}}
 	for _, name := range slices.Sorted(maps.Keys(p.files.settings)) {
 		if from, stored := status.Values[name]; !stored || from != p.files.settings[name].value {
 			change.Set[name] = p.files.settings[name].value
@@ -57,7 +57,7 @@ func (p *Plan) planSettings(ctx context.Context) error {
 		return nil
 	}
 	checked, err := p.Check(ctx, change)
-	if errors.Is(err, clusterconfig.ErrRefused) {
+	if errors.Is(err, settingschange.ErrRefused) {
 		p.failures = append(p.failures, p.locateRefusal(ctx, change, err)...)
 		return nil
 	} else if err != nil {
@@ -68,7 +68,7 @@ func (p *Plan) planSettings(ctx context.Context) error {
 		p.Notes = append(p.Notes, "the brokers must restart to apply "+strings.Join(checked.Restart, ", ")+"; see quorate cluster roll")
 	}
 	p.applySettings = func(ctx context.Context) error {
-		_, err := p.Cluster.Apply(ctx, change, func(now clusterconfig.Plan) error {
+		_, err := p.Cluster.Apply(ctx, change, func(now settingschange.Plan) error {
 			if len(now.Risks) > 0 && !slices.Equal(now.Risks, checked.Risks) {
 				return errors.New("the risks of the settings have changed since they were shown")
 			}
@@ -80,14 +80,14 @@ func (p *Plan) planSettings(ctx context.Context) error {
 }
 
 // locateRefusal finds the lines of the keys that the brokers refuse. It checks each key alone, unless they refuse only the combination.
-func (p *Plan) locateRefusal(ctx context.Context, change clusterconfig.Change, refusal error) (failures []error) {
+func (p *Plan) locateRefusal(ctx context.Context, change settingschange.Change, refusal error) (failures []error) {
 	describe := func(name string, err error) error {
-		text := strings.TrimSpace(strings.TrimPrefix(err.Error(), clusterconfig.ErrRefused.Error()+":"))
+		text := strings.TrimSpace(strings.TrimPrefix(err.Error(), settingschange.ErrRefused.Error()+":"))
 		return fmt.Errorf("%s: %s", p.files.settings[name].at, text)
 	}
 	keys := change.Keys()
 	for _, name := range keys[:min(len(keys), 10*failuresMax)] {
-		if _, err := p.Check(ctx, clusterconfig.Change{Set: clustersettings.Values{name: change.Set[name]}}); errors.Is(err, clusterconfig.ErrRefused) {
+		if _, err := p.Check(ctx, settingschange.Change{Set: clustersettings.Values{name: change.Set[name]}}); errors.Is(err, settingschange.ErrRefused) {
 			failures = append(failures, describe(name, err))
 		}
 	}

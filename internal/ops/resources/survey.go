@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -25,7 +25,7 @@ type master struct{ name, addr string }
 
 // survey is the replica groups of one cluster, with what reading them has shown.
 type survey struct {
-	clusterconfig.Cluster
+	settingschange.Cluster
 
 	site inventory.Cluster
 	// brokers has the names of all replica groups, including the stopped ones.
@@ -38,7 +38,7 @@ type survey struct {
 	static map[string]bool
 }
 
-func newSurvey(ctx context.Context, c clusterconfig.Cluster) (*survey, error) {
+func newSurvey(ctx context.Context, c settingschange.Cluster) (*survey, error) {
 	s := &survey{Cluster: c, site: inventory.Cluster{RPC: c.RPC, NameServers: c.Admin.NameServers()}, missed: map[string]error{}, static: map[string]bool{}}
 	groups, err := inventory.Read(ctx, s.site)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/ops/clusterconf"
+	"github.com/quorate/quorate/internal/ops/confgen"
 	"github.com/quorate/quorate/test/process"
 )
 
@@ -23,7 +23,7 @@ const vip = "198.18.0.200"
 
 // startProxyHosts starts three proxies. With the setup "vip", each host also runs the generated keepalived configuration.
 func (c *cluster) startProxyHosts() {
-	spec := clusterconf.Spec{Cluster: "DefaultCluster", BrokerName: c.brokerName}
+	spec := confgen.Spec{Cluster: "DefaultCluster", BrokerName: c.brokerName}
 	if *setup == "vip" {
 		spec.VIP = vip
 	}
@@ -32,7 +32,7 @@ func (c *cluster) startProxyHosts() {
 		c.proxies, spec.Hosts = append(c.proxies, h), append(spec.Hosts, h.ip)
 	}
 	dir := c.t.TempDir()
-	generated, err := clusterconf.Write(dir, spec)
+	generated, err := confgen.Write(dir, spec)
 	require.NoError(c.t, err)
 	c.entry = strings.Split(generated.Proxies, ";")
 	wrapper, err := filepath.Abs("../../../packaging/quorate-vip")

@@ -13,8 +13,8 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/internal/ops/resources"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 )
 
 const clusterFlagUsage = "the brokerClusterName (default the only one)"
@@ -30,7 +30,7 @@ func newClusterExport() *cobra.Command {
 			if schema {
 				return cli.PrintJSON(cmd.OutOrStdout(), resources.Schema())
 			}
-			return withClusterConfig(cmd, func(ctx context.Context, c clusterconfig.Cluster) error {
+			return withClusterConfig(cmd, func(ctx context.Context, c settingschange.Cluster) error {
 				text, err := resources.Export(ctx, c)
 				if err != nil {
 					return err
@@ -75,7 +75,7 @@ func newClusterApply() *cobra.Command {
 				return cli.Usage(err)
 			}
 			o.fromStdin = slices.Contains(paths, "-")
-			err = withClusterConfig(cmd, func(ctx context.Context, c clusterconfig.Cluster) error { return o.run(ctx, cmd, c, files) })
+			err = withClusterConfig(cmd, func(ctx context.Context, c settingschange.Cluster) error { return o.run(ctx, cmd, c, files) })
 			if errors.Is(err, resources.ErrInvalid) {
 				return cli.Usage(err)
 			}
@@ -88,7 +88,7 @@ func newClusterApply() *cobra.Command {
 	return cli.Guard(cmd)
 }
 
-func (o *applier) run(ctx context.Context, cmd *cobra.Command, c clusterconfig.Cluster, files *resources.Files) error {
+func (o *applier) run(ctx context.Context, cmd *cobra.Command, c settingschange.Cluster, files *resources.Files) error {
 	plan, err := resources.NewPlan(ctx, c, files, o.unlisted)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 )
 
 func newClusterConfig() *cobra.Command {
@@ -33,13 +33,13 @@ func asUsage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-func withClusterConfig(cmd *cobra.Command, fn func(context.Context, clusterconfig.Cluster) error) error {
+func withClusterConfig(cmd *cobra.Command, fn func(context.Context, settingschange.Cluster) error) error {
 	name, err := cmd.Flags().GetString("cluster")
 	if err != nil {
 		return err
 	}
 	return cli.WithCluster(cmd, func(ctx context.Context, c cli.Cluster) error {
-		return fn(ctx, clusterconfig.Cluster{Admin: c.Admin, RPC: c.RPC, Name: name})
+		return fn(ctx, settingschange.Cluster{Admin: c.Admin, RPC: c.RPC, Name: name})
 	})
 }
 
@@ -70,7 +70,7 @@ func newClusterConfigSet() *cobra.Command {
 				}
 				values[key] = strings.TrimSpace(value)
 			}
-			return o.run(cmd, clusterconfig.Change{Set: values})
+			return o.run(cmd, settingschange.Change{Set: values})
 		},
 	})
 }
@@ -80,14 +80,14 @@ func newClusterConfigUnset() *cobra.Command {
 	return o.addFlags(&cobra.Command{
 		Use: "unset KEY...", Short: "Return keys to the values in each broker's file", Args: asUsage(cobra.MinimumNArgs(1)),
 		Example: "  quorate cluster config unset traceTopicEnable",
-		RunE:    func(cmd *cobra.Command, args []string) error { return o.run(cmd, clusterconfig.Change{Unset: args}) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return o.run(cmd, settingschange.Change{Unset: args}) },
 	})
 }
 
-func (o *configChanger) run(cmd *cobra.Command, ch clusterconfig.Change) error {
-	return withClusterConfig(cmd, func(ctx context.Context, c clusterconfig.Cluster) (err error) {
-		var plan clusterconfig.Plan
-		warn := func(p clusterconfig.Plan) {
+func (o *configChanger) run(cmd *cobra.Command, ch settingschange.Change) error {
+	return withClusterConfig(cmd, func(ctx context.Context, c settingschange.Cluster) (err error) {
+		var plan settingschange.Plan
+		warn := func(p settingschange.Plan) {
 			for _, risk := range p.Risks {
 				cli.Note(cmd, "warning: %s", risk)
 			}
@@ -98,9 +98,9 @@ func (o *configChanger) run(cmd *cobra.Command, ch clusterconfig.Change) error {
 				return err
 			}
 			warn(plan)
-			return emitChange(cmd, ch, plan, clusterconfig.Status{})
+			return emitChange(cmd, ch, plan, settingschange.Status{})
 		}
-		status, err := c.Apply(ctx, ch, func(p clusterconfig.Plan) error {
+		status, err := c.Apply(ctx, ch, func(p settingschange.Plan) error {
 			warn(p)
 			return cli.Confirm(cmd, o.yes || len(p.Risks) == 0, "change "+strings.Join(ch.Keys(), ", ")+" on all brokers")
 		})
@@ -112,7 +112,7 @@ func (o *configChanger) run(cmd *cobra.Command, ch clusterconfig.Change) error {
 }
 
 // emitChange prints one line for each key. s is zero after a dry run.
-func emitChange(cmd *cobra.Command, ch clusterconfig.Change, plan clusterconfig.Plan, s clusterconfig.Status) error {
+func emitChange(cmd *cobra.Command, ch settingschange.Change, plan settingschange.Plan, s settingschange.Status) error {
 	rows := slices.DeleteFunc(append([]clustersettings.Row{}, s.Rows...), func(r clustersettings.Row) bool { return !slices.Contains(ch.Keys(), r.Key) })
 	var lines []string
 	for _, key := range ch.Keys() {
@@ -158,7 +158,7 @@ func newClusterConfigGet() *cobra.Command {
 		Use: "get [KEY]", Short: "Print the cluster settings as lines of broker.conf", Args: asUsage(cobra.MaximumNArgs(1)),
 		Example: "  quorate cluster config get\n  quorate cluster config get fileReservedTime",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withClusterConfig(cmd, func(ctx context.Context, c clusterconfig.Cluster) error {
+			return withClusterConfig(cmd, func(ctx context.Context, c settingschange.Cluster) error {
 				s, err := c.Status(ctx)
 				if err != nil {
 					return err
@@ -189,7 +189,7 @@ func newClusterConfigStatus() *cobra.Command {
 			"pending_restart, overridden, rejected, unsupported, differs or down. The exit code is 1 if a broker has rejected a value.",
 		Example: "  quorate cluster config status",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withClusterConfig(cmd, func(ctx context.Context, c clusterconfig.Cluster) error {
+			return withClusterConfig(cmd, func(ctx context.Context, c settingschange.Cluster) error {
 				s, err := c.Status(ctx)
 				if err != nil {
 					return err

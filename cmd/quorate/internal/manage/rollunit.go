@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/ops/clusterconf"
+	"github.com/quorate/quorate/internal/ops/confgen"
 )
 
 // unitOf returns the systemd unit of a server. A wrong one would restart another broker of the host, so it fails in doubt.
@@ -35,7 +35,7 @@ func reportedUnit(inv admin.Inventory, s admin.Server) string {
 	for _, g := range inv.Groups {
 		for _, m := range g.Members {
 			if m.Addr == s.Addr {
-				return clusterconf.BrokerUnit(m.Runtime["configFileName"])
+				return confgen.BrokerUnit(m.Runtime["configFileName"])
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/ops/clusterconf"
+	"github.com/quorate/quorate/internal/ops/confgen"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 
@@ -29,7 +29,7 @@ func newGenerateKeyCommand() *cobra.Command {
 }
 
 type generateFlags struct {
-	spec               clusterconf.Spec
+	spec               confgen.Spec
 	dir, join, replace string
 	standbyOf          string
 	tierCredentials    string
@@ -66,7 +66,7 @@ func newGenerateConfigCommand() *cobra.Command {
 				return cli.Usagef("unexpected argument %q: separate hosts with commas, as in --hosts a,b,c", args[0])
 			}
 			err := f.run(cmd)
-			if errors.Is(err, clusterconf.ErrSpec) || errors.Is(err, clusterconf.ErrDir) {
+			if errors.Is(err, confgen.ErrSpec) || errors.Is(err, confgen.ErrDir) {
 				return cli.Usage(err)
 			}
 			return err
@@ -79,8 +79,8 @@ func newGenerateConfigCommand() *cobra.Command {
 	flags.StringVar(&f.dir, "dir", "quorate-cluster", "output directory; with --standby-of, the default is "+standbyDirDefault)
 	flags.StringVar(&f.spec.Cluster, "cluster", "DefaultCluster", "cluster name")
 	flags.StringVar(&f.spec.BrokerName, "broker-name", "broker-a", "name of the replica group")
-	flags.StringVar(&f.spec.ConfigDir, "config-dir", "", "directory of these files on each host (default "+clusterconf.DefaultConfigDir+")")
-	flags.StringVar(&f.spec.DataDir, "data-dir", "", "data directory on each host (default "+clusterconf.DefaultDataDir+")")
+	flags.StringVar(&f.spec.ConfigDir, "config-dir", "", "directory of these files on each host (default "+confgen.DefaultConfigDir+")")
+	flags.StringVar(&f.spec.DataDir, "data-dir", "", "data directory on each host (default "+confgen.DefaultDataDir+")")
 	flags.BoolVar(&f.spec.Secure, "secure", false, "require TLS and a user of every client; create a CA, an administrator and a saved context")
 	flags.StringVar(&f.spec.VIP, "vip", "", "unused IP `address` of the hosts' subnet, which keepalived moves between the proxies")
 	flags.StringVar(&f.join, "join", "", "`directory` of an existing cluster; alone, adds the replica group --broker-name on --hosts")
@@ -146,7 +146,7 @@ func (f *generateFlags) create(cmd *cobra.Command) error {
 	if err := f.completeTier(cmd); err != nil {
 		return err
 	}
-	result, err := clusterconf.Write(f.dir, f.spec)
+	result, err := confgen.Write(f.dir, f.spec)
 	if err != nil {
 		return explainWrite(err)
 	}
@@ -162,7 +162,7 @@ func (f *generateFlags) create(cmd *cobra.Command) error {
 // explainWrite adds a remedy to the failure to write a new cluster.
 func explainWrite(err error) error {
 	switch {
-	case errors.Is(err, clusterconf.ErrSpec), errors.Is(err, clusterconf.ErrDir):
+	case errors.Is(err, confgen.ErrSpec), errors.Is(err, confgen.ErrDir):
 		return err
 	case errors.Is(err, fs.ErrExist):
 		return fmt.Errorf("%w; nothing was written: move it away or choose another --dir, or use --join to add hosts to that cluster", err)
@@ -177,7 +177,7 @@ func (f *generateFlags) addGroup(cmd *cobra.Command) error {
 	if !cmd.Flags().Changed("broker-name") {
 		return cli.Usagef("--join needs --broker-name and --hosts for a new replica group, or --replace OLD=NEW, or --renew")
 	}
-	result, err := clusterconf.Join(f.join, f.spec.BrokerName, f.spec.Hosts, f.placement())
+	result, err := confgen.Join(f.join, f.spec.BrokerName, f.spec.Hosts, f.placement())
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w; nothing was written: move it away", err)
 	} else if err != nil {
@@ -189,16 +189,16 @@ func (f *generateFlags) addGroup(cmd *cobra.Command) error {
 		"  quorate cluster sync "+f.spec.BrokerName+"\n  quorate topic spread TOPIC"+out.settingsText())
 }
 
-func (f *generateFlags) placement() clusterconf.Placement {
-	return clusterconf.Placement{Zones: f.spec.Zones, DataDir: f.spec.DataDir}
+func (f *generateFlags) placement() confgen.Placement {
+	return confgen.Placement{Zones: f.spec.Zones, DataDir: f.spec.DataDir}
 }
 
 func (f *generateFlags) moveBroker(cmd *cobra.Command) error {
-	replacement, err := clusterconf.ParseReplacement(f.replace)
+	replacement, err := confgen.ParseReplacement(f.replace)
 	if err = cmp.Or(checkJoinFlags(cmd, "--replace", "replace", "broker-name", "zones", "data-dir"), err); err != nil {
 		return err
 	}
-	result, err := clusterconf.Move(f.join, f.spec.BrokerName, replacement, f.placement())
+	result, err := confgen.Move(f.join, f.spec.BrokerName, replacement, f.placement())
 	if err != nil {
 		return err
 	}
@@ -210,11 +210,11 @@ func (f *generateFlags) moveBroker(cmd *cobra.Command) error {
 }
 
 func (f *generateFlags) replaceHost(cmd *cobra.Command) error {
-	replacement, err := clusterconf.ParseReplacement(f.replace)
+	replacement, err := confgen.ParseReplacement(f.replace)
 	if err = cmp.Or(checkJoinFlags(cmd, "--replace", "replace", "zones"), err); err != nil {
 		return err
 	}
-	result, err := clusterconf.Replace(f.join, replacement, f.spec.Zones)
+	result, err := confgen.Replace(f.join, replacement, f.spec.Zones)
 	if err != nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (f *generateFlags) renewCertificates(cmd *cobra.Command) error {
 	if err := checkJoinFlags(cmd, "--renew", "renew", "client-names"); err != nil {
 		return err
 	}
-	result, err := clusterconf.Renew(f.join, f.spec.ClientNames...)
+	result, err := confgen.Renew(f.join, f.spec.ClientNames...)
 	if err != nil {
 		return err
 	}

@@ -14,13 +14,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/ops/clusterconf"
+	"github.com/quorate/quorate/internal/ops/confgen"
 	"github.com/quorate/quorate/internal/ops/contexts"
 )
 
 // generated is the output of config generate.
 type generated struct {
-	clusterconf.Result
+	confgen.Result
 	Context        string `json:"context,omitempty"`
 	ContextCurrent bool   `json:"context_current,omitempty"`
 	SourceContext  string `json:"source_context,omitempty"`
@@ -29,7 +29,7 @@ type generated struct {
 }
 
 func (g *generated) adminFile(name string) string {
-	return filepath.Join(g.dir, clusterconf.AdminDir, name)
+	return filepath.Join(g.dir, confgen.AdminDir, name)
 }
 
 // saveContext saves a context under the first free name, unless an equal one exists.
@@ -44,8 +44,8 @@ func (g *generated) saveContext(cluster string) error {
 	}
 	c := contexts.Context{
 		NameServers: strings.Split(g.NameServers, ";"), Proxies: strings.Split(g.HostProxies, ";"),
-		Credentials: filepath.Join(admin, clusterconf.CredentialsFile), TLSConfig: filepath.Join(admin, clusterconf.TLSFile),
-		ClusterKeyFile: filepath.Join(admin, clusterconf.KeyFile),
+		Credentials: filepath.Join(admin, confgen.CredentialsFile), TLSConfig: filepath.Join(admin, confgen.TLSFile),
+		ClusterKeyFile: filepath.Join(admin, confgen.KeyFile),
 	}
 	err = contexts.Update(func(f *contexts.File) error {
 		c = withFreeName(f, c, cluster)
@@ -90,7 +90,7 @@ func (g *generated) saveSourceContext() error {
 			return nil
 		}
 		c := withFreeName(f, contexts.Context{
-			NameServers: addrs, Credentials: g.adminFile(clusterconf.CredentialsFile), TLSConfig: g.adminFile(clusterconf.TLSFile),
+			NameServers: addrs, Credentials: g.adminFile(confgen.CredentialsFile), TLSConfig: g.adminFile(confgen.TLSFile),
 		}, g.Cluster)
 		g.SourceContext = c.Name
 		return f.Add(c)
@@ -102,8 +102,8 @@ func (g *generated) saveSourceContext() error {
 }
 
 // updateContexts puts the new host into the contexts that name this cluster's key file.
-func (g *generated) updateContexts(r clusterconf.Replacement) error {
-	key, keyErr := os.Stat(g.adminFile(clusterconf.KeyFile))
+func (g *generated) updateContexts(r confgen.Replacement) error {
+	key, keyErr := os.Stat(g.adminFile(confgen.KeyFile))
 	ours := func(c contexts.Context) bool {
 		other, err := os.Stat(c.ClusterKeyFile)
 		return keyErr == nil && err == nil && os.SameFile(key, other)
@@ -144,7 +144,7 @@ func (g *generated) emit(cmd *cobra.Command, text string) error {
 // installText says how to start the new servers.
 func (g *generated) installText() string {
 	if g.Installs == nil {
-		return g.installTextOf(clusterconf.Install{Hosts: g.Hosts, Units: g.Units})
+		return g.installTextOf(confgen.Install{Hosts: g.Hosts, Units: g.Units})
 	}
 	var parts []string
 	for _, install := range g.Installs {
@@ -153,10 +153,10 @@ func (g *generated) installText() string {
 	return strings.Join(parts, "\n\n")
 }
 
-func (g *generated) installTextOf(install clusterconf.Install) string {
+func (g *generated) installTextOf(install confgen.Install) string {
 	needs := cli.Only(slices.Contains(install.Units, "quorate-vip"), "\nThe virtual IP address needs the packages keepalived and curl on each host.")
 	plainNames := !slices.ContainsFunc(install.Hosts, func(dir string) bool { return strings.Contains(dir, "_") }) // not IPv6
-	if g.ConfigDir == clusterconf.DefaultConfigDir && plainNames {
+	if g.ConfigDir == confgen.DefaultConfigDir && plainNames {
 		copying, sources := fmt.Sprintf("scp -rp %s/$host $host:quorate-conf; ", shellWord(g.dir)), "quorate-conf/*"
 		if install.Files != nil {
 			copying, sources = "", ""
@@ -174,7 +174,7 @@ func (g *generated) installTextOf(install clusterconf.Install) string {
 		lines[0] = fmt.Sprintf("Add only %s to %s. Start the broker from there:", strings.Join(install.Files, ", "), g.ConfigDir)
 	}
 	for _, unit := range install.Units {
-		if role, file := clusterconf.UnitCommand(unit); role == "vip" {
+		if role, file := confgen.UnitCommand(unit); role == "vip" {
 			lines = append(lines, "sudo quorate-vip keepalived.conf")
 		} else {
 			lines = append(lines, fmt.Sprintf("quorate %s -c %s", role, file))
@@ -198,7 +198,7 @@ func (g *generated) administrationText(secure bool) string {
 		text += fmt.Sprintf("Another context is current. To administer this cluster, run:\n  quorate context use %s", g.Context)
 	default:
 		text += fmt.Sprintf("To administer the cluster, give commands:\n  -n %s --cluster-key-file %s",
-			shellWord(g.NameServers), shellWord(g.adminFile(clusterconf.KeyFile)))
+			shellWord(g.NameServers), shellWord(g.adminFile(confgen.KeyFile)))
 	}
 	if secure {
 		text += fmt.Sprintf("\nThe server certificates expire on %s. Before then, run:\n  quorate config generate --join %s --renew",
@@ -207,7 +207,7 @@ func (g *generated) administrationText(secure bool) string {
 	return text
 }
 
-func (g *generated) clientText(spec clusterconf.Spec) string {
+func (g *generated) clientText(spec confgen.Spec) string {
 	text := fmt.Sprintf("Give applications the proxies, which hide failovers:\n  NAMESRV_ADDR='%s'\n  gRPC endpoints: %s\n", g.Proxies, g.GRPC)
 	if spec.VIP == "" {
 		text += "If a host is lost, the clients of its proxy wait up to about 30 s. --vip or a load balancer avoids that.\n"
@@ -216,7 +216,7 @@ func (g *generated) clientText(spec clusterconf.Spec) string {
 		return text + "Clients need no credentials and no TLS. To require both, generate the cluster with --secure."
 	}
 	return text + fmt.Sprintf("Applications also need TLS with the CA certificate %s, and a user:\n  quorate acl user create NAME\n"+
-		"  quorate acl rule set NAME Pub,Sub Topic:TOPIC Group:GROUP", g.adminFile(clusterconf.CAFile))
+		"  quorate acl rule set NAME Pub,Sub Topic:TOPIC Group:GROUP", g.adminFile(confgen.CAFile))
 }
 
 // shellWord quotes a text for a POSIX shell, if it needs that.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/ops/clusterconf"
+	"github.com/quorate/quorate/internal/ops/confgen"
 )
 
 const standbyDirDefault = "quorate-standby"
@@ -24,7 +24,7 @@ func (f *generateFlags) createStandby(cmd *cobra.Command) error {
 	if !cmd.Flags().Changed("dir") {
 		f.dir = standbyDirDefault
 	}
-	result, err := clusterconf.WriteStandby(f.dir, f.standbyOf, f.spec)
+	result, err := confgen.WriteStandby(f.dir, f.standbyOf, f.spec)
 	if err != nil {
 		return explainWrite(err)
 	}
@@ -46,9 +46,9 @@ func (f *generateFlags) createStandby(cmd *cobra.Command) error {
 // mirrorText says how to start the mirror.
 func (g *generated) mirrorText() string {
 	text := "Before any client sends to the standby, start the mirror on " + g.Hosts[0] + ":\n"
-	if g.ConfigDir == clusterconf.DefaultConfigDir {
+	if g.ConfigDir == confgen.DefaultConfigDir {
 		return text + fmt.Sprintf("  sudo install -m 644 %s /etc/default/quorate-mirror\n  sudo systemctl enable --now quorate-mirror",
-			path.Join("quorate-conf", clusterconf.MirrorFile))
+			path.Join("quorate-conf", confgen.MirrorFile))
 	}
 	words := []string{"quorate", "mirror", "run"}
 	for _, arg := range g.Source.MirrorArgs {

@@ -12,9 +12,9 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/ops/clusterconfig"
 	"github.com/quorate/quorate/internal/ops/contexts"
 	"github.com/quorate/quorate/internal/ops/resources"
+	"github.com/quorate/quorate/internal/ops/settingschange"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -54,7 +54,7 @@ func (f *resourceFlags) apply(cmd *cobra.Command, n *embed.Node, b embed.Broker,
 	rc := remoting.NewClient(remoting.ClientConfig{Dial: n.Dial, TLS: secure, Credentials: user.Signer()}, cli.ClientLogger(cmd))
 	defer func() { err = errors.Join(err, rc.Close()) }()
 	ctx := cli.WithWarnings(cmd)
-	plan, err := resources.NewPlan(ctx, clusterconfig.Cluster{Admin: admin.New(rc, n.NameServers()), RPC: rc}, f.files, false)
+	plan, err := resources.NewPlan(ctx, settingschange.Cluster{Admin: admin.New(rc, n.NameServers()), RPC: rc}, f.files, false)
 	switch {
 	case errors.Is(err, resources.ErrInvalid):
 		return cli.Usage(err)

@@ -1,6 +1,6 @@
-// Package clusterconf generates the configuration files of a cluster, and of the hosts and replica groups that join it later.
+// Package confgen generates the configuration files of a cluster, and of the hosts and replica groups that join it later.
 // It contacts no host and resolves no name.
-package clusterconf
+package confgen
 
 import (
 	"bytes"

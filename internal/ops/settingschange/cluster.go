@@ -1,6 +1,6 @@
-// Package clusterconfig reads and changes the cluster settings, for the commands and the console. The document and the brokers'
+// Package settingschange reads and changes the cluster settings, for the commands and the console. The document and the brokers'
 // rules are in package clustersettings.
-package clusterconfig
+package settingschange
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package clusterconf
+package confgen
 
 import (
 	"cmp"
