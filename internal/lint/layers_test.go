@@ -187,7 +187,7 @@ func checkLayer(t *testing.T, s source) {
 	if strings.HasPrefix(s.rel, "internal/ops/metachange/") || strings.HasPrefix(s.rel, "internal/ops/resources/") { // clients, for commands and the console
 		allowed = []string{"admin", "remoting", "protocol"}
 	}
-	if strings.HasPrefix(s.rel, "internal/ops/recovery/") || strings.HasPrefix(s.rel, "internal/ops/forget/") { // a client, for commands
+	if strings.HasPrefix(s.rel, "internal/ops/backupadmin/") || strings.HasPrefix(s.rel, "internal/ops/forget/") { // a client, for commands
 		allowed = []string{"admin", "client", "remoting", "protocol", "message"}
 	}
 	if strings.HasPrefix(s.rel, "internal/cluster/mirrored/") { // shared with the broker

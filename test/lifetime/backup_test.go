@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
@@ -215,8 +215,8 @@ func (b *backups) acceptLoss() (protocol.ArchiveLoss, error) {
 	return b.operator().ArchiveLoss(b.Context(), loss.Digest)
 }
 
-func (b *backups) operator() recovery.Group {
-	return recovery.Group{Name: b.name, Admin: b.admin, Client: b.Client}
+func (b *backups) operator() backupadmin.Group {
+	return backupadmin.Group{Name: b.name, Admin: b.admin, Client: b.Client}
 }
 
 // startDrill restores any state for a drill, and starts that store without tieredStoreReadOnly.

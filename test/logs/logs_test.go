@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -67,7 +67,7 @@ func (s *site) switchOver() {
 }
 
 func (s *site) backUp() {
-	_, err := recovery.Group{Admin: s.admin, Client: s.member, Name: "g"}.BackUpNow(s.Context())
+	_, err := backupadmin.Group{Admin: s.admin, Client: s.member, Name: "g"}.BackUpNow(s.Context())
 	require.NoError(s, err)
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/cluster"
@@ -267,7 +267,7 @@ func TestRestoringATopicMovesItsConsumersOnlyIfItWasDeleted(t *testing.T) {
 				s.sendMany("T", "b", 5)
 				c := s.consumer(s.Client, "running", "T")
 				c.join("client", "CLUSTERING")
-				s.resend(recovery.Resend{Topic: "T", Target: "T"}, before)
+				s.resend(backupadmin.Resend{Topic: "T", Target: "T"}, before)
 				require.Equal(t, want, c.next(10))
 			})
 		})
@@ -418,11 +418,11 @@ func TestRestoringATopicRefusesToSkipMoreThanItHas(t *testing.T) {
 	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
 		s := lone(rig, points())
 		s.sendMany("T", "a", 20)
-		r := recovery.Resend{Group: s.group("g"), Topic: "T", Target: "copy", Sent: 21, Confirm: func(_ backupformat.Report, _ string, warnings []string) error {
+		r := backupadmin.Resend{Group: s.group("g"), Topic: "T", Target: "copy", Sent: 21, Confirm: func(_ backupformat.Report, _ string, warnings []string) error {
 			require.Len(t, warnings, 1, "no interrupted run has created the target")
 			return nil
 		}}
 		_, err := r.Run(t.Context(), s.objects, s.point())
-		require.ErrorIs(t, err, recovery.ErrFewer)
+		require.ErrorIs(t, err, backupadmin.ErrFewer)
 	})
 }

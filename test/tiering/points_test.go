@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/test/cluster"
@@ -29,7 +29,7 @@ func (s *site) listPoints() []backupformat.Listed {
 }
 
 // resend is quorate backup restore --topic. It returns the number of messages.
-func (s *site) resend(r recovery.Resend, at time.Time) int64 {
+func (s *site) resend(r backupadmin.Resend, at time.Time) int64 {
 	r.Group, r.Confirm = s.group("g"), func(backupformat.Report, string, []string) error { return nil }
 	report, err := r.Run(s.Context(), s.objects, backupformat.Options{At: at})
 	require.NoError(s, err)
@@ -59,8 +59,8 @@ func TestADeletedTopicComesBackFromARestorePoint(t *testing.T) {
 		s.failOverToNewReplica()
 		s.age(2 * time.Hour)
 
-		require.EqualValues(t, len(ids), s.resend(recovery.Resend{Topic: "T", Target: "T", DryRun: true}, before))
-		s.resend(recovery.Resend{Topic: "T", Target: "T"}, before)
+		require.EqualValues(t, len(ids), s.resend(backupadmin.Resend{Topic: "T", Target: "T", DryRun: true}, before))
+		s.resend(backupadmin.Resend{Topic: "T", Target: "T"}, before)
 		records := s.readAt(s.master, "T", 0, "*")
 		require.Equal(t, ids, idsOf(records))
 		require.Equal(t, "Uarchived0", records[0].Properties.Get(message.UniqueKey))
@@ -69,7 +69,7 @@ func TestADeletedTopicComesBackFromARestorePoint(t *testing.T) {
 		require.Equal(t, "720", config.Attributes["reserve.time"])
 		require.Equal(t, other, s.read("other", 0))
 
-		s.resend(recovery.Resend{Topic: "T", Target: "copy", Sent: 100}, before)
+		s.resend(backupadmin.Resend{Topic: "T", Target: "copy", Sent: 100}, before)
 		require.Equal(t, ids[100:], s.read("copy", 0))
 	})
 }
@@ -137,7 +137,7 @@ func TestABackupOnRequestIsARestorePoint(t *testing.T) {
 		outcome, err := s.group("g").BackUpNow(t.Context())
 		require.NoError(t, err)
 		require.True(t, outcome.RestorePoint)
-		require.EqualValues(t, 3, s.resend(recovery.Resend{Topic: "T", Target: "T", DryRun: true}, time.UnixMilli(outcome.Time)))
+		require.EqualValues(t, 3, s.resend(backupadmin.Resend{Topic: "T", Target: "T", DryRun: true}, time.UnixMilli(outcome.Time)))
 
 		s.inject(refuse)
 		_, err = s.group("g").BackUpNow(t.Context())
@@ -274,7 +274,7 @@ func TestARestoredTopicKeepsItsRetentionAndItsLMQs(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		require.NoError(t, s.admin.DeleteTopic(t.Context(), "DefaultCluster", "T"))
 		s.send("T", 0, "creates it again")
-		s.resend(recovery.Resend{Topic: "T", Target: "T"}, before)
+		s.resend(backupadmin.Resend{Topic: "T", Target: "T"}, before)
 		require.ElementsMatch(t, ids, s.read(lmq, int64(len(ids))))
 		config, err := s.admin.TopicConfig(t.Context(), s.master.Addr(), "T")
 		require.NoError(t, err)
@@ -308,7 +308,7 @@ func TestRestoringATopicShortensNoRetention(t *testing.T) {
 		s.putTopic("other", 2, "")
 		s.sendMany("T", "a", 3)
 		s.awaitBackup()
-		require.EqualValues(t, 3, s.resend(recovery.Resend{Topic: "T", Target: "other"}, time.Time{}))
+		require.EqualValues(t, 3, s.resend(backupadmin.Resend{Topic: "T", Target: "other"}, time.Time{}))
 		config, err := s.admin.TopicConfig(t.Context(), s.master.Addr(), "other")
 		require.NoError(t, err)
 		require.NotContains(t, config.Attributes, "reserve.time")
@@ -402,7 +402,7 @@ func TestRestoringIntoAStaticTopicKeepsLogicalQueues(t *testing.T) {
 			owner  *cluster.Node
 			offset int64
 		}{{"here", s.master, 0}, {"elsewhere", other, 0}, {"S", s.master, 1}} {
-			s.resend(recovery.Resend{Topic: "S", Target: c.target}, before)
+			s.resend(backupadmin.Resend{Topic: "S", Target: c.target}, before)
 			_, records := s.pullAt(c.owner, c.target, 1, c.offset, "*")
 			require.Equal(t, []string{"m"}, idsOf(records), c.target)
 		}

@@ -13,14 +13,14 @@ import (
 
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
-func (s *site) group(name string) recovery.Group {
-	return recovery.Group{Name: name, Admin: s.admin, Client: s.Client}
+func (s *site) group(name string) backupadmin.Group {
+	return backupadmin.Group{Name: name, Admin: s.admin, Client: s.Client}
 }
 
 // points are keys for a restore point every 5 s.

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/internal/sys/sandbox"
 )
 
@@ -24,7 +24,7 @@ type Cluster struct {
 }
 
 // ClusterOf returns the cluster that WithGroup has connected to.
-func ClusterOf(g recovery.Group) Cluster {
+func ClusterOf(g backupadmin.Group) Cluster {
 	return Cluster{inventory.Cluster{RPC: g.Client, NameServers: g.Admin.NameServers()}, g.Admin}
 }
 
@@ -36,7 +36,7 @@ func (c Cluster) Run(ctx context.Context, s operation.Spec, fn func(context.Cont
 // WithCluster is WithAdmin for an Interruptible command.
 func WithCluster(cmd *cobra.Command, fn func(ctx context.Context, c Cluster) error) error {
 	defer Interruptible(cmd)()
-	return WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
+	return WithGroup(cmd, "", func(ctx context.Context, g backupadmin.Group) error {
 		return fn(ctx, ClusterOf(g))
 	})
 }

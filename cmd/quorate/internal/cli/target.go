@@ -14,7 +14,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -125,11 +125,11 @@ func ClientLoggerOf(cmd *cobra.Command, verbose bool) *slog.Logger {
 
 // WithAdmin runs fn with a client for administrative requests.
 func WithAdmin(cmd *cobra.Command, fn func(ctx context.Context, a *admin.Client) error) error {
-	return WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error { return fn(ctx, g.Admin) })
+	return WithGroup(cmd, "", func(ctx context.Context, g backupadmin.Group) error { return fn(ctx, g.Admin) })
 }
 
 // WithGroup is WithAdmin for the operations on a replica group's backup.
-func WithGroup(cmd *cobra.Command, name string, fn func(ctx context.Context, g recovery.Group) error) error {
+func WithGroup(cmd *cobra.Command, name string, fn func(ctx context.Context, g backupadmin.Group) error) error {
 	t, err := TargetOf(cmd)
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func WithGroup(cmd *cobra.Command, name string, fn func(ctx context.Context, g r
 		return err
 	}
 	rc := remoting.NewClient(connection, ClientLogger(cmd))
-	err = fn(WithWarnings(cmd), recovery.Group{Name: name, Admin: admin.New(rc, t.Addrs).WithProxies(t.Proxies), Client: rc})
+	err = fn(WithWarnings(cmd), backupadmin.Group{Name: name, Admin: admin.New(rc, t.Addrs).WithProxies(t.Proxies), Client: rc})
 	if closeErr := rc.Close(); err == nil {
 		err = closeErr
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -25,7 +25,7 @@ func newBackupNow() *cobra.Command {
 			"The exit code is 1 if any of them could not, also because it has no tieredStoreUrl. With ACL, it needs a superuser.",
 		Example: "  quorate backup now\n  quorate backup now broker-a --timeout 1h",
 		RunE: func(cmd *cobra.Command, groups []string) error {
-			return cli.WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
+			return cli.WithGroup(cmd, "", func(ctx context.Context, g backupadmin.Group) error {
 				if len(groups) == 0 {
 					topology, err := g.Admin.Topology(ctx)
 					if err != nil {
@@ -47,7 +47,7 @@ func newBackupNow() *cobra.Command {
 	return cmd
 }
 
-func backUpNow(ctx context.Context, cmd *cobra.Command, g recovery.Group, groups []string, timeout time.Duration) error {
+func backUpNow(ctx context.Context, cmd *cobra.Command, g backupadmin.Group, groups []string, timeout time.Duration) error {
 	return cli.WithResults(cmd, func(r *cli.Results) (failed error) {
 		for _, g.Name = range groups {
 			limited, cancel := context.WithTimeout(ctx, timeout)
@@ -78,7 +78,9 @@ func newBackupAcceptLoss() *cobra.Command {
 			"bucket's own versions. To give up an object that quorate backup verify calls damaged, delete it. With ACL, it needs a superuser.",
 		Example: "  quorate backup accept-loss broker-a --dry-run\n  quorate backup accept-loss broker-a --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.WithGroup(cmd, args[0], func(ctx context.Context, g recovery.Group) error { return acceptArchiveLoss(ctx, cmd, g, dryRun, yes) })
+			return cli.WithGroup(cmd, args[0], func(ctx context.Context, g backupadmin.Group) error {
+				return acceptArchiveLoss(ctx, cmd, g, dryRun, yes)
+			})
 		},
 	}
 	cli.AddTargetFlag(cmd)
@@ -87,7 +89,7 @@ func newBackupAcceptLoss() *cobra.Command {
 	return cmd
 }
 
-func acceptArchiveLoss(ctx context.Context, cmd *cobra.Command, g recovery.Group, dryRun, yes bool) error {
+func acceptArchiveLoss(ctx context.Context, cmd *cobra.Command, g backupadmin.Group, dryRun, yes bool) error {
 	loss, err := g.ArchiveLoss(ctx, "")
 	if err != nil {
 		return err
@@ -124,7 +126,7 @@ func acceptArchiveLoss(ctx context.Context, cmd *cobra.Command, g recovery.Group
 }
 
 // warnOfCopies names the replicas whose CommitLog reaches back to a lost file.
-func warnOfCopies(ctx context.Context, cmd *cobra.Command, g recovery.Group, lastFile int64) {
+func warnOfCopies(ctx context.Context, cmd *cobra.Command, g backupadmin.Group, lastFile int64) {
 	topology, err := g.Admin.Topology(ctx)
 	if err != nil {
 		cli.Note(cmd, "warning: cannot check whether a replica still has these messages: %v", err)

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/inventory"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -31,7 +31,7 @@ func newGroupDeleteOffsets() *cobra.Command {
 				return cli.Usagef("usage: quorate group delete-offsets GROUP --topic TOPIC")
 			}
 			d.group = args[0]
-			return cli.WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error { return d.run(ctx, cmd, g) })
+			return cli.WithGroup(cmd, "", func(ctx context.Context, g backupadmin.Group) error { return d.run(ctx, cmd, g) })
 		},
 	}
 	cmd.Flags().StringVarP(&d.topic, "topic", "t", "", "topic (required)")
@@ -40,7 +40,7 @@ func newGroupDeleteOffsets() *cobra.Command {
 }
 
 // run changes nothing unless every master allows the deletion.
-func (d *offsetDeletion) run(ctx context.Context, cmd *cobra.Command, g recovery.Group) error {
+func (d *offsetDeletion) run(ctx context.Context, cmd *cobra.Command, g backupadmin.Group) error {
 	addrs, err := chosen(ctx, g.Admin, d.cluster, d.broker)
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func (d *offsetDeletion) run(ctx context.Context, cmd *cobra.Command, g recovery
 }
 
 // request adds what one master deletes, or would delete, to total.
-func (d *offsetDeletion) request(ctx context.Context, g recovery.Group, addr string, dryRun bool, total *protocol.DeletedOffsets) error {
+func (d *offsetDeletion) request(ctx context.Context, g backupadmin.Group, addr string, dryRun bool, total *protocol.DeletedOffsets) error {
 	var here protocol.DeletedOffsets
 	err := inventory.Cluster{RPC: g.Client}.Call(ctx, addr, &protocol.DeleteOffsetsRequest{Group: d.group, Topic: d.topic, DryRun: dryRun}, nil, &here)
 	if admin.Is(err, protocol.RequestCodeNotSupported) {

@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/cluster/membership/query"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -29,7 +29,7 @@ func newGroupMembers() *cobra.Command {
 			"that has no effect; members without a queue; and topics that do not exist. A problem does not change the exit code.",
 		Example: "  quorate group members billing",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
+			return cli.WithGroup(cmd, "", func(ctx context.Context, g backupadmin.Group) error {
 				return showMembers(ctx, cmd, cli.ClusterOf(g), args[0])
 			})
 		},

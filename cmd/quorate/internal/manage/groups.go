@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/inventory/stopped"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 )
 
 func newClusterGroups() *cobra.Command {
@@ -47,7 +47,7 @@ func withReport(cmd *cobra.Command, topic string, report func(context.Context, *
 
 // withClusterReport is withReport for a report that also sends requests which admin.Client lacks.
 func withClusterReport(cmd *cobra.Command, topic string, report func(context.Context, cli.Cluster) error) error {
-	return cli.WithGroup(cmd, "", func(ctx context.Context, g recovery.Group) error {
+	return cli.WithGroup(cmd, "", func(ctx context.Context, g backupadmin.Group) error {
 		c := cli.ClusterOf(g)
 		if err := report(ctx, c); err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -62,7 +62,7 @@ func NewBackupDrill() *cobra.Command {
 	return cmd
 }
 
-func (j *tierJob) drill(ctx context.Context, dir string) (report backupformat.Report, topics []recovery.TopicRead, err error) {
+func (j *tierJob) drill(ctx context.Context, dir string) (report backupformat.Report, topics []backupadmin.TopicRead, err error) {
 	keys := map[string]string{
 		"tieredStoreReadOnly": "true", "fileReservedTime": "876000", "cleanFileForciblyEnable": "false", "scrubBytesPerSecond": "0",
 		"messageIndexEnable": "false", "maxTransferCountOnMessageInMemory": "1024", "maxTransferCountOnMessageInDisk": "1024",
@@ -88,11 +88,11 @@ func (j *tierJob) drill(ctx context.Context, dir string) (report backupformat.Re
 		return report, nil, fmt.Errorf("the restored store does not start: %w", err)
 	}
 	client := remoting.NewClient(remoting.ClientConfig{Dial: node.Dial}, slog.New(slog.DiscardHandler))
-	topics, err = recovery.ReadAll(ctx, client, node.Brokers()[0], cli.NewProgress(j.flags.cmd, "reading", "topics"))
+	topics, err = backupadmin.ReadAll(ctx, client, node.Brokers()[0], cli.NewProgress(j.flags.cmd, "reading", "topics"))
 	return report, topics, errors.Join(err, client.Close(), node.Stop())
 }
 
-func (j *tierJob) emitDrill(cmd *cobra.Command, r backupformat.Report, topics []recovery.TopicRead) error {
+func (j *tierJob) emitDrill(cmd *cobra.Command, r backupformat.Report, topics []backupadmin.TopicRead) error {
 	t, messages := cli.NewTable("topic", "queues", "messages", "oldest", "newest"), int64(0)
 	for _, read := range topics {
 		t.Add(read.Topic, read.Queues, read.Messages, cli.Millis(read.Oldest), cli.Millis(read.Newest))

@@ -13,13 +13,13 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/ops/recovery"
+	"github.com/quorate/quorate/internal/ops/backupadmin"
 )
 
 // restoreTopic is backup restore --topic.
 func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
-	return cli.WithGroup(cmd, j.cfg.Identity.Name, func(_ context.Context, g recovery.Group) error {
-		resend := &recovery.Resend{Group: g, Topic: j.topic, Target: cmp.Or(j.target, j.topic), Sent: j.skip, DryRun: j.dryRun}
+	return cli.WithGroup(cmd, j.cfg.Identity.Name, func(_ context.Context, g backupadmin.Group) error {
+		resend := &backupadmin.Resend{Group: g, Topic: j.topic, Target: cmp.Or(j.target, j.topic), Sent: j.skip, DryRun: j.dryRun}
 		var report backupformat.Report
 		var refused error
 		began := false
@@ -35,7 +35,7 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 		if interrupted {
 			err = errors.New("interrupted")
 		}
-		began = began && !errors.Is(err, recovery.ErrFewer)
+		began = began && !errors.Is(err, backupadmin.ErrFewer)
 		switch {
 		case refused != nil:
 			return refused
@@ -55,7 +55,7 @@ func (j *restoreJob) restoreTopic(cmd *cobra.Command) error {
 	})
 }
 
-func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *recovery.Resend, r backupformat.Report, master string, warnings []string) error {
+func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *backupadmin.Resend, r backupformat.Report, master string, warnings []string) error {
 	for _, warning := range warnings {
 		cli.Note(cmd, "warning: %s", warning)
 	}
@@ -63,7 +63,7 @@ func (j *restoreJob) confirmTopic(cmd *cobra.Command, resend *recovery.Resend, r
 		fmt.Sprintf("send the messages that topic %s had at %v to topic %s at %s", j.topic, cli.RFC3339(r.BackupTime), resend.Target, master))
 }
 
-func (j *restoreJob) emitTopic(cmd *cobra.Command, resend *recovery.Resend, r backupformat.Report) error {
+func (j *restoreJob) emitTopic(cmd *cobra.Command, resend *backupadmin.Resend, r backupformat.Report) error {
 	verb, count := "sent", max(resend.Done-j.skip, 0)
 	if j.dryRun {
 		verb = "would send"

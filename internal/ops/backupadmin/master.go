@@ -1,6 +1,6 @@
-// Package recovery has the operations on backups that need a running broker: a backup on request, accepting a loss of the archive,
+// Package backupadmin has the operations on backups that need a running broker: a backup on request, accepting a loss of the archive,
 // sending a topic from a backup into a cluster, and reading every topic in a drill.
-package recovery
+package backupadmin
 
 import (
 	"context"

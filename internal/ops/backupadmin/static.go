@@ -1,4 +1,4 @@
-package recovery
+package backupadmin
 
 import (
 	"fmt"
