@@ -22,7 +22,7 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/backup/archive"
-	"github.com/quorate/quorate/broker/internal/backup/mirror"
+	"github.com/quorate/quorate/broker/internal/backup/mirrortarget"
 	"github.com/quorate/quorate/broker/internal/backup/tier"
 	"github.com/quorate/quorate/broker/internal/control/access"
 	"github.com/quorate/quorate/broker/internal/control/deletion"
@@ -167,7 +167,7 @@ type Broker struct {
 	started      time.Time
 
 	scaling          *scaling.Keeper
-	mirror           *mirror.Keeper
+	mirror           *mirrortarget.Keeper
 	logical          *logical.Queues
 	sendGate         sendgate.Gate
 	replicaFeatures  feature.Replicas

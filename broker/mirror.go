@@ -4,15 +4,15 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/quorate/quorate/broker/internal/backup/mirror"
+	"github.com/quorate/quorate/broker/internal/backup/mirrortarget"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
 )
 
 func (b *Broker) openMirror(host netip.AddrPort) (err error) {
-	b.mirror, err = mirror.Open(mirror.Deps{
+	b.mirror, err = mirrortarget.Open(mirrortarget.Deps{
 		Broker: b.cfg.Identity.Name, Host: host, Store: b.store, Writer: b.pipeline, Role: b.role, Master: asMaster{b},
 		Topics: b.topics, Deletions: deletions{b}, Offsets: b.offsets, Timers: b.timers, Gate: &b.sendGate, Logger: b.component("mirror"),
-		Registrar: b.registrar, Pop: func() mirror.Pop { return b.popping },
+		Registrar: b.registrar, Pop: func() mirrortarget.Pop { return b.popping },
 	})
 	return err
 }

@@ -67,7 +67,7 @@ var growingMutants = map[string]edit{
 
 // mirrorMutants need a second site.
 var mirrorMutants = map[string]edit{
-	"append at the queue's end":   {"broker/internal/backup/mirror/append.go", "if next != h.From {", "if next < 0 {"},
+	"append at the queue's end":   {"broker/internal/backup/mirrortarget/append.go", "if next != h.From {", "if next < 0 {"},
 	"inventory of stopped groups": {"internal/cluster/inventory/inventory.go", "return Complete(ctx, c, registered)", "return registered, nil"},
 }
 

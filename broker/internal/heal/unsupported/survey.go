@@ -1,6 +1,6 @@
-// Package survey reads a store before the broker opens it, and refuses RocketMQ state that the broker would otherwise
+// Package unsupported reads a store before the broker opens it, and refuses RocketMQ state that the broker would otherwise
 // ignore. To support a feature, remove its check from inspect and its keys from internal/conf/preflight.
-package survey
+package unsupported
 
 import (
 	"errors"

@@ -1,6 +1,6 @@
-// Package mirror makes a replica group the target of `quorate mirror`: it stores another broker's records at their offsets, and takes over
+// Package mirrortarget makes a replica group the target of `quorate mirror`: it stores another broker's records at their offsets, and takes over
 // that broker's pending messages at the promotion. See docs/development/adr/0038-mirror.md.
-package mirror
+package mirrortarget
 
 import (
 	"context"
