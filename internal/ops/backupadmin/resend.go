@@ -53,7 +53,7 @@ type Resend struct {
 	Done int64
 }
 
-// resending implements tiered.TopicReader.
+// resending implements backupformat.TopicReader.
 type resending struct {
 	*Resend
 
