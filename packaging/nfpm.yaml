@@ -13,6 +13,7 @@ contents:
   - { src: conf, dst: /usr/share/quorate/conf, type: tree }
   - { src: docs, dst: /usr/share/doc/quorate/docs, type: tree }
   - { src: README.md, dst: /usr/share/doc/quorate/README.md }
+  - { src: CHANGELOG.md, dst: /usr/share/doc/quorate/CHANGELOG.md }
   - { src: LICENSE, dst: /usr/share/doc/quorate/copyright }
   - { src: THIRD_PARTY_LICENSES, dst: /usr/share/quorate/THIRD_PARTY_LICENSES }
   - { src: completions/quorate.bash, dst: /usr/share/bash-completion/completions/quorate }
