@@ -71,7 +71,7 @@ func openForMissing(ctx context.Context, cfg Config, deps Deps) *Member {
 	}
 	cause, _ := cfg.causeOf(fmt.Errorf("the file and its .bak are missing or unusable for %s; if no member can provide the tables, restore the files "+
 		"from a current backup and restart. Without a backup, follow the steps for enableAutoRepair=false in "+
-		"docs/development/formats/config.md#missing-or-unusable-files", strings.Join(names, ", ")))
+		"docs/reference/lost-metadata.md", strings.Join(names, ", ")))
 	m := &Member{given: cfg, givenDeps: deps, refused: &cause, unreadable: tables, missing: true}
 	deps.Logger = deps.Logger.With("store", "temporary, in memory")
 	var err error

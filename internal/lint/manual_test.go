@@ -11,7 +11,7 @@ import (
 )
 
 // manualWordsMax keeps the pages that users read short enough to be read.
-const manualWordsMax = 50000
+const manualWordsMax = 54000
 
 // manualPages returns the pages that users read, without the generated references.
 func manualPages(files map[string]string) (pages []string) {

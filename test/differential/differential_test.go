@@ -32,7 +32,7 @@ func TestResponsesMatchRocketMQ(t *testing.T) {
 		t.Run("record", func(t *testing.T) { require.NoError(t, runCases(t, startRocketMQ(t), patience).Write(recording)) })
 	}
 	quorate := runCases(t, startQuorate(t), 200*time.Millisecond)
-	answers.Check(t, quorate, recording, "../../docs/development/compatibility-tests.md", "Differences in remoting responses")
+	answers.Check(t, quorate, recording, "../../docs/reference/differences.md", "Differences in remoting responses")
 }
 
 // The page is generated from the servers' routes, and `make check-gen` keeps it current.

@@ -50,7 +50,7 @@ func TestResponsesMatchRocketMQ(t *testing.T) {
 	require.NoError(t, err)
 	got := run(t, startQuorate(t))
 	cutAdvice(got, recorded)
-	answers.Check(t, got, recording, "../../../docs/development/compatibility-tests.md", "Differences in gRPC responses")
+	answers.Check(t, got, recording, "../../../docs/reference/differences.md", "Differences in gRPC responses")
 	for _, m := range pb.MessagingService_ServiceDesc.Methods {
 		require.Contains(t, got, m.MethodName, "every RPC needs a case")
 	}

@@ -1,5 +1,5 @@
 // Package answers compares Quorate's responses with recorded ones of RocketMQ, for any protocol. A response is reduced to its Shape:
-// codes, field names and value formats. The remaining differences must be exactly those that docs/development/compatibility-tests.md lists.
+// codes, field names and value formats. The remaining differences must be exactly those that docs/reference/differences.md lists.
 package answers
 
 import (
