@@ -258,8 +258,11 @@ bench-ceiling: build
 bench-peers: build
 	cd $(PEERS) && QUORATE_BIN=$(CURDIR)/$(BIN) $(GO) run . -peers -passes 3 -d 1s -results ../../docs/development/benchmarks.json $(BENCH)
 
+STORE_FILES := docs/development/formats/store-directories.md
+
 gen: test-binary
 	$(UPDATE) docs/request-codes.md $(GO) run ./internal/gen/requestcodes
+	$(UPDATE) $(STORE_FILES) $(GO) run ./internal/gen/storefiles $(STORE_FILES)
 	$(UPDATE) docs/cli.md $(TEST_BIN) cli-reference
 	$(UPDATE) docs/configuration.md $(TEST_BIN) config reference
 	$(UPDATE) docs/resources.schema.json $(TEST_BIN) cluster export --schema
@@ -268,7 +271,7 @@ gen: test-binary
 
 check-gen: gen
 	cd $(PEERS) && $(GO) test -count=1 ./results
-	git diff --exit-code -- docs/request-codes.md docs/cli.md docs/configuration.md docs/resources.schema.json docs/development/benchmarks.md docs/development/benchmarks.svg deploy/helm/quorate/files
+	git diff --exit-code -- docs/request-codes.md $(STORE_FILES) docs/cli.md docs/configuration.md docs/resources.schema.json docs/development/benchmarks.md docs/development/benchmarks.svg deploy/helm/quorate/files
 
 fix:
 	$(LINT) fmt
