@@ -8,20 +8,13 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/storage/filesum"
+	"github.com/quorate/quorate/internal/storage/storefiles"
 )
 
-// summedFiles are the files under the store's root whose checksum is in a side file.
-var summedFiles = []string{
-	"config/aclKeys.json", "config/aclUsers.json", "config/clusterConfig.json", "config/consumerOffset.json", "config/consumerOrderInfo.json",
-	"config/delayOffset.json", "config/deletions.json", "config/events.json", "config/members.json", "config/messageRequestMode.json",
-	"config/quotas.json", "config/refill.json", "config/repair.json", "config/scaling.json", "config/subscriptionGroup.json", "config/tier.json",
-	"config/topicQueueMapping.json", "config/topics.json", "config/transactionMetrics", "quorate-deletion-offsets",
-}
-
-// repairFiles repairs summedFiles. It runs before their owners write them. A failure stops nothing, because readers use the copy of a
-// damaged file.
+// repairFiles repairs the files whose checksum is in a side file. It runs before their owners write them. A failure stops nothing,
+// because readers use the copy of a damaged file.
 func (b *Broker) repairFiles() {
-	for _, name := range summedFiles {
+	for _, name := range storefiles.Paths(storefiles.Summed) {
 		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, name)
 		if name == "config/members.json" {
 			if _, err := fsys.Stat(file); errors.Is(err, fs.ErrNotExist) {
@@ -50,10 +43,10 @@ func (b *Broker) metadataRepaired() {
 	}
 }
 
-// adoptFiles adds checksums to those of summedFiles that another program wrote. It runs after their owners have loaded them, so that
+// adoptFiles adds checksums to the files that another program wrote. It runs after their owners have loaded them, so that
 // an incomplete table, or an edit that stops the start, does not replace the copy of the last saved version.
 func (b *Broker) adoptFiles() {
-	for _, name := range summedFiles {
+	for _, name := range storefiles.Paths(storefiles.Summed) {
 		if b.store.ConfigFileDamaged(path.Base(name)) {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/storage/filesum"
+	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 
@@ -13,13 +14,16 @@ import (
 // instead of an empty table. It fails for such a file without a backup, and leaves an empty object, which is no typing error.
 // It runs before anything writes these files.
 func (b *Broker) setAsideMisspelledTables() error {
-	for _, name := range filesOf(metadataTables()) {
+	for _, name := range storefiles.ConfigNames(storefiles.Summed) {
+		if storefiles.Field(name) == "" {
+			continue
+		}
 		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, "config", name)
 		content, err := filesum.Read(fsys, file)
 		if err != nil {
 			continue // the table's owner reports a file that it cannot read
 		}
-		field := fastjson.MissingTableField(name, content)
+		field := fastjson.MissingTableField(storefiles.Field(name), content)
 		if field == "" || isEmptyObject(content) {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/storage/filesum"
+	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -26,7 +27,7 @@ func (s *Store) ReadConfigFile(name string) ([]byte, error) {
 	defer s.filesMu.Unlock()
 	file := s.cfg.path(configDir) + "/" + name
 	content, fromBackup, err := checkpoint.Read(s.fsys, file)
-	switch field := fastjson.MissingTableField(name, content); {
+	switch field := fastjson.MissingTableField(storefiles.Field(name), content); {
 	case fromBackup:
 		s.reportDamaged(file, "the file is empty or not valid JSON, or fails its checksum; the broker is using the copy in its .sum file "+
 			"or, if that is damaged or obsolete, its .bak file, which may lack the last change")

@@ -2,17 +2,10 @@ package fastjson
 
 import "bytes"
 
-// tableFields names the field that holds the table of each of RocketMQ's main metadata files.
-var tableFields = map[string]string{
-	"topics.json": "topicConfigTable", "subscriptionGroup.json": "subscriptionGroupTable",
-	"consumerOffset.json": "offsetTable", "delayOffset.json": "offsetTable",
-}
-
-// MissingTableField returns the name of the field that should hold the table of a metadata file, if content is a valid object without it.
+// MissingTableField returns name if content is a valid object without that field, which should hold the table of a metadata file.
 // Unmarshal ignores unknown fields, so it would read such a file as an empty table. In all other cases the result is empty.
-func MissingTableField(file string, content []byte) string {
-	name, known := tableFields[file]
-	if !known {
+func MissingTableField(name string, content []byte) string {
+	if name == "" {
 		return ""
 	}
 	folded := appendFolded(nil, name)

@@ -21,8 +21,8 @@ var missingTableFields = map[string]string{
 
 func TestMissingTableField(t *testing.T) {
 	for content, want := range missingTableFields {
-		require.Equal(t, want, MissingTableField("consumerOffset.json", []byte(content)), content)
-		require.Empty(t, MissingTableField("quotas.json", []byte(content)), content)
+		require.Equal(t, want, MissingTableField("offsetTable", []byte(content)), content)
+		require.Empty(t, MissingTableField("", []byte(content)), content)
 	}
 }
 
@@ -31,7 +31,7 @@ func FuzzMissingTableFieldAgreesWithUnmarshal(f *testing.F) {
 		f.Add([]byte(content))
 	}
 	f.Fuzz(func(t *testing.T, content []byte) {
-		missing := MissingTableField("consumerOffset.json", content)
+		missing := MissingTableField("offsetTable", content)
 		var fields map[string]Raw
 		file := struct {
 			Table Raw `json:"offsetTable"`

@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
+	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/internal/testkit/poptest"
 	"github.com/quorate/quorate/internal/vfs"
@@ -131,7 +132,7 @@ func (s *site) requireEveryFileIsClassified() {
 	require.NoError(s, err)
 	for _, f := range files {
 		require.NotEqual(s, notBackedUp.MatchString(f.Name), m.Files["config/"+f.Name] != nil, f.Name)
-		require.NotEqual(s, notBackedUp.MatchString(f.Name), slices.Contains(backupformat.MetadataFiles, f.Name), f.Name)
+		require.NotEqual(s, notBackedUp.MatchString(f.Name), slices.Contains(storefiles.ConfigNames(storefiles.BackedUp), f.Name), f.Name)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -176,18 +177,12 @@ func (r *restore) clear(context.Context) error {
 	return nil
 }
 
-// MetadataFiles are the files of config/ that a backup can have. One that its manifest lacks stands for an empty table, so a restore
-// must not keep that of an earlier attempt.
-var MetadataFiles = []string{
-	"aclUsers.json", "clusterConfig.json", "consumerOffset.json", "delayOffset.json", "deletions.json", "messageRequestMode.json", "quotas.json",
-	"scaling.json", "subscriptionGroup.json", "topics.json",
-}
-
-// isMetadata matches the files of any backup in config/, with their journals and previous versions.
+// isMetadata matches the files of any backup in config/, with their journals and previous versions. A file that a manifest lacks
+// stands for an empty table, so a restore must not keep that of an earlier attempt.
 func (r *restore) isMetadata(name string) bool {
 	base, _, _ := strings.Cut(name, ".")
 	_, restored := r.manifest.Files["config/"+base+".json"]
-	return restored || base+".json" == CatalogName || slices.Contains(MetadataFiles, base+".json")
+	return restored || base+".json" == CatalogName || slices.Contains(storefiles.ConfigNames(storefiles.BackedUp), base+".json")
 }
 
 func (r *restore) remove(name string) error {

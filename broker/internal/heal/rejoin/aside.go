@@ -6,10 +6,9 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strings"
 	"syscall"
 
-	"github.com/quorate/quorate/internal/storage/filesum"
+	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
@@ -28,27 +27,7 @@ const (
 	incarnationName = "brokerIncarnation"
 	epochsName      = "epochFileCheckpoint"
 	reserveName     = "quorate-reserve"
-	configName      = "config"
-)
-
-// The root and config/ may also hold an operator's keys and settings, or a NameServer's or Controller's files. Only the names below are
-// the store's, each also with ownSuffixes. The broker id is moved before the log, so that a release which knows nothing of an
-// interrupted move cannot take the rest for that broker's whole store.
-var (
-	rootFiles = []string{
-		identityName, identityName + "-temp", incarnationName, incarnationName + "-moved", "promisedEpoch", epochsName, "logIdentity",
-		"logUnverified", "logDamaged", "abort", "checkpoint", "timerwheel", "quorate-checked", "quorate-commitlog-begin", "quorate-deletion-offsets",
-		"quorate-lmq", "quorate-lmq-exporting", "quorate-missing-files", "quorate-queue-ends", "quorate-queue-floors",
-		"quorate-rebuild-index", "quorate-rebuild-lmq", "quorate-refused",
-	}
-	configFiles = []string{
-		"aclKeys.json", "aclUsers.json", "consumerOffset.json", "consumerOrderInfo.json", "delayOffset.json", "deletions.json", "events.json",
-		"lmqConsumerOffset.json", "members.json", "messageRequestMode.json", "quotas.json", "refill.json", "repair.json", "scaling.json",
-		"subscriptionGroup.json", "tier.json", "timercheck", "timermetrics", "topicQueueMapping.json", "topics.json", "transactionMetrics",
-	}
-	ownSuffixes = []string{".bak", ".copy", ".damaged", ".end", ".journal", ".stale", ".tmp", filesum.Suffix, awaitedSuffix, unreadableSuffix}
-	// derivedDirs hold only what can be rebuilt from the CommitLog.
-	derivedDirs = []string{"consumequeue", "index", "lmq", "quorate-checksums", "quorate-timers", "timerlog"}
+	configName      = storefiles.ConfigDir
 )
 
 // Store is the files of a broker.
@@ -137,8 +116,13 @@ func (s Store) DeleteAside() error {
 }
 
 // move can be repeated from any point. It moves the entries of directories and leaves the directories, which may be links or mount points.
+//
+// The broker id is moved before the log, so that a release which knows nothing of an interrupted move cannot take the rest for that
+// broker's whole store.
 func (s Store) move(plan Plan) error {
-	if err := s.moveNamed(s.Root, s.path(AsideName), rootFiles); err != nil {
+	derivedDirs := storefiles.Paths(storefiles.SetAside | storefiles.Derived)
+	files := slices.DeleteFunc(storefiles.Paths(storefiles.SetAside), func(name string) bool { return slices.Contains(derivedDirs, name) })
+	if err := s.moveNamed(s.Root, s.path(AsideName), files); err != nil {
 		return err
 	}
 	for _, dir := range s.LogDirs {
@@ -147,7 +131,7 @@ func (s Store) move(plan Plan) error {
 			return err
 		}
 	}
-	if err := s.moveNamed(s.path(configName), s.path(AsideName, configName), configFiles); err != nil {
+	if err := s.moveNamed(s.path(configName), s.path(AsideName, configName), storefiles.ConfigNames(storefiles.SetAside)); err != nil {
 		return err
 	}
 	for _, name := range derivedDirs {
@@ -168,15 +152,7 @@ func (s Store) move(plan Plan) error {
 }
 
 func (s Store) moveNamed(dir, to string, names []string) error {
-	return s.moveEntries(dir, to, func(entry string) bool { return belongsTo(entry, names) }, false)
-}
-
-// belongsTo reports whether entry is one of names, perhaps with suffixes that a broker adds. Any other suffix marks an operator's copy.
-func belongsTo(entry string, names []string) bool {
-	for slices.Contains(ownSuffixes, path.Ext(entry)) {
-		entry = strings.TrimSuffix(entry, path.Ext(entry))
-	}
-	return slices.Contains(names, entry)
+	return s.moveEntries(dir, to, func(entry string) bool { return storefiles.BelongsTo(entry, names) }, false)
 }
 
 // moveEntries moves the chosen entries of dir into the directory to, in the order of their names. Nothing is copied between file

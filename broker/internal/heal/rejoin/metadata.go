@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 )
@@ -208,6 +209,6 @@ func (s Store) metadataEntries(files []string) ([]vfs.Entry, error) {
 		return nil, nil
 	}
 	return slices.DeleteFunc(entries, func(e vfs.Entry) bool {
-		return e.Dir || !belongsTo(e.Name, files) || strings.HasSuffix(e.Name, awaitedSuffix) || strings.HasSuffix(e.Name, unreadableSuffix)
+		return e.Dir || !storefiles.BelongsTo(e.Name, files) || strings.HasSuffix(e.Name, awaitedSuffix) || strings.HasSuffix(e.Name, unreadableSuffix)
 	}), err
 }
