@@ -27,7 +27,7 @@ var forbidden = []struct {
 	{regexp.MustCompile(`panic\("un` + `built"\)`), "a signature without a body"},
 }
 
-func TestNoFileSpeaksOfTheWorkplace(t *testing.T) {
+func TestNoLocalPathsOrUnfinishedWork(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), "git", "-C", root, "ls-files", "-z").Output()
 	if err != nil {
 		lacking.Skip(t, fmt.Sprintf("this is not a git checkout: %v", err))
