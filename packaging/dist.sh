@@ -21,7 +21,7 @@ build() {
 stage() {
 	build "$1" "$2" "$3/bin"
 	cp packaging/bin/* "$3/bin"
-	cp -R LICENSE README*.md CHANGELOG.md conf docs "$work/completions" "$3"
+	cp -R LICENSE README*.md CHANGELOG.md SECURITY.md conf docs "$work/completions" "$3"
 	GOOS=$1 GOARCH=$2 sh packaging/licenses.sh >"$3/THIRD_PARTY_LICENSES"
 	case $1 in
 	linux)
