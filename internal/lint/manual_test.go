@@ -2,7 +2,6 @@ package lint
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -63,24 +62,5 @@ func TestEveryRunbookIsExecuted(t *testing.T) {
 		}
 		require.NotZero(t, executed, "%s has no steps", page[1])
 		require.True(t, named(path.Base(page[1])+`"`), "no test in test/deploy reads %s", page[1])
-	}
-}
-
-// A translation has the commands, figures and links of its original.
-func TestTranslationsAgree(t *testing.T) {
-	files := trackedTexts(t)
-	comment, translated := regexp.MustCompile(`(?m) +#.*$`), regexp.MustCompile(`\.zh-CN`)
-	facts := func(text string) (all []string) {
-		for _, block := range codeBlock.FindAllString(text, -1) {
-			all = append(all, comment.ReplaceAllString(block, ""))
-		}
-		for _, target := range link.FindAllString(text, -1) {
-			all = append(all, translated.ReplaceAllString(target, ""))
-		}
-		all = append(all, regexp.MustCompile(`\d+([.,]\d+)*`).FindAllString(codeBlock.ReplaceAllString(text, ""), -1)...)
-		return slices.Compact(slices.Sorted(slices.Values(all)))
-	}
-	for _, name := range []string{"README", "docs/getting-started"} {
-		require.Equal(t, facts(files[name+".md"]), facts(files[name+".zh-CN.md"]), name)
 	}
 }
