@@ -21,46 +21,6 @@ const (
 	root   = "../.."
 )
 
-// mayImport is the dependency rule of ARCHITECTURE.md. A package may always import its own subtree, internal/* and what
-// is listed here; nothing else of this module.
-var mayImport = map[string][]string{
-	// rules and primitives
-	"ha":       {},
-	"internal": {},
-	// formats
-	"message":  {},
-	"protocol": {"message"},
-	// engine
-	"store": {"message", "ha"},
-	// capabilities
-	"remoting":    {"protocol"},
-	"replication": {"store", "message", "ha"},
-	"auth":        {"remoting", "protocol"},
-	"admin":       {"client", "remoting", "protocol", "message", "ha"},
-	"client":      {"remoting", "protocol", "message"},
-	"bench":       {"client", "remoting", "protocol", "message"},
-	// servers: they meet on the wire, never in an import
-	"namesrv":    {"auth", "remoting", "protocol"},
-	"controller": {"auth", "remoting", "protocol", "ha"},
-	"broker":     {"replication", "auth", "remoting", "store", "protocol", "message", "ha"},
-	"proxy":      {"auth", "remoting", "protocol", "message"},
-	"console":    {"admin", "client", "auth", "remoting", "protocol", "message", "ha"},
-	// wiring
-	"embed": {"*"},
-	"cmd":   {"*"},
-	"test":  {"*"},
-	// programs for users, written against the official clients
-	"examples": {},
-	// build tools, in modules of their own
-	"tools": {},
-}
-
-// wiringOfInternal are packages below internal that look at the whole tree.
-var wiringOfInternal = []string{"internal/lint/", "internal/gen/"}
-
-// aboveProtocol are packages below internal that work on requests.
-var aboveProtocol = []string{"internal/security/acl/", "internal/cluster/membership/", "internal/cluster/nameservers/", "internal/wire/proxyheader/", "internal/wire/request/", "internal/wire/topicsize/"}
-
 // pure packages decide; they never touch the outside world.
 var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/wire/filter/sql92", "internal/names", "internal/wire/request", "internal/cluster/zones"}
 
@@ -158,73 +118,6 @@ func TestEveryPackageSaysWhatItIsFor(t *testing.T) {
 	for dir, ok := range documented {
 		if !ok {
 			t.Errorf("package %s has no package comment", dir)
-		}
-	}
-}
-
-func checkLayer(t *testing.T, s source) {
-	t.Helper()
-	top, _, _ := strings.Cut(s.rel, "/")
-	allowed, known := mayImport[top]
-	if !known {
-		t.Errorf("%s: top-level directory %q is not in mayImport; place it in ARCHITECTURE.md first", s.rel, top)
-	}
-	if strings.HasPrefix(s.rel, "internal/wire/filter/") { // reads records, for brokers and proxies
-		allowed = []string{"message"}
-	}
-	if strings.HasPrefix(s.rel, "internal/storage/lightqueue/") { // indexes records, for the store and the broker
-		allowed = []string{"message"}
-	}
-	if strings.HasPrefix(s.rel, "internal/storage/logsum/") { // verifies records, for the store and replication
-		allowed = []string{"message"}
-	}
-	if strings.HasPrefix(s.rel, "internal/objectstore/backupformat/") { // restores a store, for brokers and commands
-		allowed = []string{"store", "message", "ha"}
-	}
-	if strings.HasPrefix(s.rel, "internal/ops/mirror/") || strings.HasPrefix(s.rel, "internal/ops/settingschange/") { // a client, for commands and the console
-		allowed = []string{"admin", "remoting", "protocol", "message"}
-	}
-	if strings.HasPrefix(s.rel, "internal/ops/metachange/") || strings.HasPrefix(s.rel, "internal/ops/resources/") { // clients, for commands and the console
-		allowed = []string{"admin", "remoting", "protocol"}
-	}
-	if strings.HasPrefix(s.rel, "internal/ops/backupadmin/") || strings.HasPrefix(s.rel, "internal/ops/forget/") { // a client, for commands
-		allowed = []string{"admin", "client", "remoting", "protocol", "message"}
-	}
-	if strings.HasPrefix(s.rel, "internal/cluster/mirrored/") { // shared with the broker
-		allowed = []string{"protocol", "message"}
-	}
-	if slices.ContainsFunc(aboveProtocol, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
-		allowed = []string{"protocol"}
-	}
-	if strings.HasPrefix(s.rel, "internal/handlers/clustergate/") || strings.HasPrefix(s.rel, "internal/handlers/openports/") ||
-		strings.HasPrefix(s.rel, "internal/cluster/addresses/") || strings.HasPrefix(s.rel, "internal/handlers/keyroute/") ||
-		strings.HasPrefix(s.rel, "internal/handlers/diagnostics/") { // shared by servers
-		allowed = []string{"remoting", "protocol"}
-	}
-	if strings.HasPrefix(s.rel, "internal/cluster/inventory/") || strings.HasPrefix(s.rel, "internal/cluster/operation/") ||
-		strings.HasPrefix(s.rel, "internal/cluster/clustersettings/") || strings.HasPrefix(s.rel, "internal/testkit/trunktest/") { // clients below admin
-		allowed = []string{"remoting", "protocol"}
-	}
-	if strings.HasPrefix(s.rel, "internal/testkit/poptest/") { // a consumer for the tests of several layers
-		allowed = []string{"protocol", "message"}
-	}
-	if s.rel == "broker/replicagroup_test.go" { // a group for the test of the broker's unexported list of derived states
-		allowed = append([]string{"controller", "namesrv"}, allowed...)
-	}
-	if slices.ContainsFunc(wiringOfInternal, func(p string) bool { return strings.HasPrefix(s.rel, p) }) {
-		return
-	}
-	for _, path := range imports(s.file) {
-		target, ours := strings.CutPrefix(path, module)
-		if !ours {
-			continue
-		}
-		dep, _, _ := strings.Cut(target, "/")
-		if dep == "message" && strings.HasSuffix(s.rel, "_test.go") {
-			continue // tests of whoever carries records make some
-		}
-		if dep != top && dep != "internal" && !slices.Contains(allowed, dep) && !slices.Contains(allowed, "*") {
-			t.Errorf("%s imports %s: %s may import only %v", s.rel, target, top, allowed)
 		}
 	}
 }

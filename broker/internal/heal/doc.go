@@ -1,0 +1,19 @@
+// Package heal groups what a broker detects and repairs by itself. The fault model in docs/durability.md says which faults get a repair.
+//
+// Before the store is open:
+//
+//   - unsupported refuses RocketMQ state that Quorate cannot serve, before any file changes.
+//   - rejoin sets aside a store that cannot continue, so that the member copies the log again.
+//
+// While the broker runs:
+//
+//   - repair replaces damaged records within the log, and scrubs the store to find them.
+//   - refill fetches the files that precede the log, and ends copies the ends of queues that have no record left.
+//   - rewind moves consumers back after a lost tail or a recreated topic, so that they skip nothing.
+//   - logid refuses a foreign log, and wallclock notices a wrong clock.
+//
+// peerlog lists the other members and reads their logs for these repairs.
+//
+// They may import broker/internal/state, the broker's exported subpackages, such as topic and write, and the layers below the servers
+// except admin, client and internal/ops.
+package heal

@@ -1,0 +1,8 @@
+// Package objectstore groups what backups and the archive need without a running broker:
+//
+//   - bucket is the object storage: S3 or a directory.
+//   - backupformat defines the objects and restore points in a bucket, verifies them, and restores a store from them.
+//
+// The broker's side is in broker/internal/backup, and the commands that need a running broker are in internal/ops/backupadmin. These
+// packages may import store, message, ha, internal/storage and the base packages.
+package objectstore

@@ -1,0 +1,10 @@
+// Package sys groups the base packages that deal with the operating system, other than the file system (vfs):
+//
+//   - socket reads and writes sockets without blocking, and ports finds free ports on the loopback.
+//   - descriptors and httplimit bound open files and connections.
+//   - memlimit reads the memory limit, and trim returns unused memory to the system.
+//   - boottime is the clock of leases. sandbox lets a test replace it, the other clocks and the network.
+//   - filelock locks files, oserr matches system errors, and systemd reports the start to systemd.
+//
+// They may import only base packages.
+package sys
