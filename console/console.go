@@ -1,5 +1,7 @@
 // Package console shows a cluster in a browser. Server is the web console with its JSON API, for any cluster. Console is a
 // read-only, server-rendered status page for one replica group, which works without JavaScript.
+//
+// Server runs a sampler per cluster, and a goroutine per request and per cache load.
 package console
 
 import (

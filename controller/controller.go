@@ -22,6 +22,11 @@
 //     next master gets its lease without waiting.
 //
 // Whoever does not send `quorate` is taken for RocketMQ's: no lease, no fence, elections by heartbeat, `unfenced`.
+//
+// # Goroutines
+//
+// One goroutine follows the leadership, and one sends notifications. Each proposed election has its own. Raft and its port run in the
+// package consensus.
 package controller
 
 import (

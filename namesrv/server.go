@@ -2,6 +2,8 @@
 // are package route; this package has the requests, the clock that expires silent brokers, the key-value settings and
 // their file, and the notices to brokers. A NameServer knows no other NameServer: each broker registers with all of them,
 // and masters carry changes from one to another (ADR 0033).
+//
+// One goroutine expires silent brokers, and one sends the notifications.
 package namesrv
 
 import (

@@ -5,6 +5,13 @@
 // is no writer goroutine: whoever produces an answer appends it to the connection's queue, and whoever finds nobody
 // writing writes the queue (see writer.go). Nothing in this package blocks on a peer that does not read, except a reader
 // that has produced more answers than its peer takes.
+//
+// A server has one acceptor, and a client one goroutine per dial. A channel has no goroutine. Admission control bounds those of blocking
+// requests by class. After a short read that held a send, the reader waits for the poller without reading again (readsocket.go). If the
+// effect budget of an acknowledgement has passed before it is written, Claim checks the lease again. A channel's write queue is locked
+// before its trunk's.
+//
+// A panic in a request handler is logged, and the request fails with SYSTEM_ERROR.
 package remoting
 
 import (

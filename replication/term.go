@@ -1,5 +1,13 @@
 // Package replication moves CommitLog bytes between brokers and tracks what replicas hold. A Term is one mastership. The
 // rules are those of ha/group; this package is their shell: locks, timers, goroutines and connections.
+//
+// It runs an acceptor, a reader and a writer per replica, a reader and a reporter on a follower, and one goroutine per Term. The goroutine
+// that writes a batch to the log also sends it to each replica whose socket is ready. A replica writes, flushes if required, and reports on
+// its reader. The master's reader then completes every send that the report satisfies.
+//
+// A Sender's turn lock and a replica's report lock pass a connection's write side between goroutines, and come before the session's lock.
+// Callers that must not block only try the turn lock. A failed write or fsync of the log ends the Term, and replication never recovers from
+// a panic.
 package replication
 
 import (

@@ -1,6 +1,13 @@
 // Package store is the storage engine of a broker: it opens, recovers, appends, reads and cleans. Formats are RocketMQ's.
 // It decides nothing about acknowledgement: it moves the watermarks Appended, Durable and Dispatched, and shows consumers
 // what Confirmed covers, which a rule from outside moves.
+//
+// Its goroutines dispatch confirmed records, check the disk, apply retention, merge the LMQ index and rebuild the key index. Further ones
+// load the queues at startup. Above 1,000 records a second, dispatch pauses 1 ms between rounds, which saves wake-ups. The lock of the
+// retention reserve comes before checkpointMu.
+//
+// The least recently used log files are closed unless they have unsynced data. If a file cannot be opened, sends are refused until it can;
+// nothing was written, so retrying is safe. The store never recovers from a panic.
 package store
 
 import (

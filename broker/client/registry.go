@@ -1,5 +1,7 @@
 // Package client knows who is connected: producers and consumers by group, their subscriptions, and queue locks. It tells
 // the consumers of a group when its members change, and carries requests of operators to consumers.
+//
+// A goroutine expires silent clients on a timer. The lock of a LockLog is held across an append.
 package client
 
 import (

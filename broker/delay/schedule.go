@@ -2,6 +2,8 @@
 // level tails its queue and sleeps until exactly its next message is due. Progress is an offset per level, kept in
 // config/delayOffset.json, which is never written ahead of what is durable in the log: a crash loses no delivery. Those of the
 // last seconds, which the file does not know, a master finds in the log before it begins (Lead), and does not repeat them.
+//
+// Each delay level that is not empty has one goroutine.
 package delay
 
 import (

@@ -1,6 +1,8 @@
 // Package event keeps what happened to a broker and an operator asks for afterwards: who became master, which replica came
 // and went and why, when fewer copies were enough and since when again not, storage errors. It is a bounded log of its
 // own, beside the one of lines, and it survives a restart.
+//
+// A goroutine persists the events.
 package event
 
 import (

@@ -1,6 +1,8 @@
 // Package metasync keeps a replica's topics, groups, consumer offsets and delay progress like its master's, and gives a
 // master that comes back what its replicas know better. Nothing is ever deleted because a peer did not mention it, and an
 // empty or failing answer changes nothing (I23).
+//
+// One goroutine copies the metadata, on a timer and when it is notified.
 package metasync
 
 import (

@@ -1,4 +1,6 @@
 // Package offset holds consumer progress, its persistence (config/consumerOffset.json) and the requests about offsets.
+//
+// A goroutine persists the offsets on a timer.
 package offset
 
 import (

@@ -1,5 +1,9 @@
 // Package produce answers the requests that put messages into the broker: send, batch send, reply and send-back. It checks
 // in RocketMQ's order, turns the request into a message, hands it to the write pipeline and answers from its completion.
+//
+// A send runs on the connection's reader. Only one that waits for a topic or consumer group gets a goroutine. Consecutive sends to one
+// topic from one socket read form a write.Run, which gets the Term and its acknowledgement once. A proxy's clients are channels of one
+// connection, so they share its reads, runs and writes.
 package produce
 
 import (

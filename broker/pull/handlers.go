@@ -1,5 +1,12 @@
 // Package pull answers the requests that read messages and offsets: pull with its hold, view, query, and the offset
 // searches. A held pull waits for its queue's watermark: in its connection's poller, or in a goroutine of its own.
+//
+// A connection's new long polls share one goroutine for up to 500 ms. Each older long poll, each read of a channel's pull, and each request
+// that waits for a topic or consumer group has its own. Responses that are ready together share a write. A pull also waits for its quota,
+// and for an archived block that is not cached. A pull of a static topic is translated to the physical queue, or forwarded to the replica
+// group that has that part.
+//
+// A poller's lock comes before a watermark's.
 package pull
 
 import (

@@ -1,6 +1,8 @@
 // Package register announces this broker and its topics to the NameServers: at once when it starts and when a topic changes,
 // then periodically, and takes it back when it stops. It asks each NameServer every few seconds whether it still knows the
 // broker, so that one which restarted has the routes again in seconds and not at the next period.
+//
+// It runs one goroutine per NameServer, one that carries key-value changes between them, and one that waits for a retirement.
 package register
 
 import (

@@ -6,6 +6,8 @@
 // Each check appends the half message again, so that its place in the half queue changes; what stays is its first queue
 // offset, kept in TRAN_PREPARED_QUEUE_OFFSET. A decision is about that first offset: whichever place an END_TRANSACTION
 // names, only the first decisive one has an effect.
+//
+// One goroutine checks undecided messages on a timer, and one writes the op records of decisions.
 package transaction
 
 import (

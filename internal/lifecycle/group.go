@@ -1,4 +1,7 @@
 // Package lifecycle runs the parts of a server: started in order, stopped in reverse.
+//
+// Run(ctx) owns its goroutines, and returns after they exit. A broker stops in this order: it unregisters, drains, stops its loops, writes
+// metadata, flushes, writes the checkpoint and closes.
 package lifecycle
 
 import (

@@ -1,6 +1,8 @@
 // Package vfs is the small part of a file system that the store uses: positioned files, names, and the three kinds of
 // fsync. OS is the real one; Crashable is an in-memory twin that can be asked what a crash would have left of it. It
 // decides nothing about formats or about what to sync when.
+//
+// The lock of a Memory comes before those of its files.
 package vfs
 
 import (

@@ -2,6 +2,10 @@
 // flushed in groups, read from memory or by positioned reads, recovered after a crash. It moves three watermarks, Appended
 // (in memory), Written (survives the process) and Durable (survives the machine), and knows nothing of queues, consumers
 // or replicas: who may append, and which queue offset a record gets, is handed in.
+//
+// It runs a writer, a syncer and a preallocator, which Appended wakes. The append lock decides the offset, the lease and the bytes together
+// (docs/development/adr/0011-append-lock.md). ioMu admits one write at a time, and syncMu one fsync. examining is held while a damaged
+// range is read again, replaced or truncated.
 package commitlog
 
 import (

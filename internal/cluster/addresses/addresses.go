@@ -1,4 +1,5 @@
-// Package addresses has what brokers, proxies and Controllers share in serving QUORATE_SET_ADDRESSES.
+// Package addresses has what brokers, proxies and Controllers share in serving QUORATE_SET_ADDRESSES. Each of them holds the lock of
+// its address lists across the file I/O of a change.
 package addresses
 
 import (

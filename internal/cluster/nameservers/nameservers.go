@@ -1,5 +1,8 @@
 // Package nameservers sends a read-only request to a list of NameServers, so that a silent one does not use up the caller's
 // deadline. Timeouts, caches and the order of the list are the caller's.
+//
+// A lookup starts one goroutine per NameServer that it queries, and moves on to the next after 200 ms of silence. One more runs the
+// discovery that updates the list.
 package nameservers
 
 import (

@@ -1,4 +1,6 @@
 // Package certexpiry reports when a server's TLS certificate expires: in the log, and in words for cluster health.
+//
+// Each server with a certificate runs one goroutine for that.
 package certexpiry
 
 import (

@@ -1,5 +1,7 @@
 // Package clusterauth authenticates connections between the members of a cluster. A member connection is mutual TLS 1.3 on a
 // server's ordinary port, selected by ALPN. Its certificates come from a CA or are derived from a shared key.
+//
+// The key file's reading lock is held across its I/O.
 package clusterauth
 
 import (

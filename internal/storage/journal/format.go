@@ -1,6 +1,8 @@
 // Package journal makes a change to a JSON metadata table durable at a cost independent of the table's size: changes are
 // appended to NAME.journal and later compacted into NAME. A table is an object with a dataVersion and sections, each a
 // map of entries. The meaning of entries is left to the caller. See docs/development/formats/metadata-journal.md.
+//
+// Each table has one goroutine, which compacts it on a timer.
 package journal
 
 import (

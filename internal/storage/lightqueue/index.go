@@ -1,6 +1,8 @@
 // Package lightqueue is the index of LMQs, on which lite topics are built: their entries, the positions of consumer groups in them, and
 // lite subscriptions. All of it is derived from the CommitLog, on every broker alike, and lives in a few files however many queues
 // there are. See docs/development/adr/0036-lite-topics.md.
+//
+// The mutex of the index is held across the append of a record that concerns it, and across reads of its files.
 package lightqueue
 
 import (

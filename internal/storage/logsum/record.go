@@ -2,6 +2,8 @@
 // hold a second one for the rest of each record. The CommitLog itself keeps RocketMQ's format.
 //
 // A unit is a record, or the filler that ends a file together with its padding. A log is a sequence of units without gaps.
+//
+// The lock changing is held across the I/O of the side files.
 package logsum
 
 import (

@@ -1,6 +1,6 @@
 // Package descriptors shares out the file descriptors that the process may have: some for the store, which must not lack
 // one in the middle of its work, and what is left for connections, which can be turned away. It opens and closes nothing
-// itself.
+// itself. The shares are fixed at startup, and that of the connections covers all listeners.
 package descriptors
 
 import (

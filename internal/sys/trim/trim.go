@@ -1,6 +1,8 @@
 // Package trim gives memory back to the system once a process no longer needs it. Go's runtime keeps what a flood of large
 // requests took for minutes, for it may be wanted again; a broker shares its machine, and the page cache wants it now. It is
 // for programs, not for libraries: it decides for the whole process.
+//
+// One goroutine does that on a timer.
 package trim
 
 import (

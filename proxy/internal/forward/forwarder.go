@@ -1,5 +1,8 @@
 // Package forward carries a client's requests to the masters of replica groups, across failovers. A front end opens a Session
 // for each client and names the group of each request; this package holds, orders and repeats them.
+//
+// A link queues frames under its mutex, which fixes their order. That may write to a socket, without blocking. A gRPC client's registration
+// lock is held across that, as is the mutex of a broker's queue of links.
 package forward
 
 import (

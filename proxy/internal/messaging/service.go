@@ -1,5 +1,7 @@
 // Package messaging implements apache.rocketmq.v2.MessagingService by translating each RPC into remoting requests. It stores
 // nothing and holds no users: receipt handles and transaction ids name their broker, and brokers check each caller's own credentials.
+//
+// Besides grpc-go's goroutines per connection and call, it runs a reader per Telemetry stream, and timers for renewal and expiry.
 package messaging
 
 import (

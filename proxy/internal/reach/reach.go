@@ -1,4 +1,6 @@
 // Package reach finds out which masters a proxy cannot reach, and whether another proxy would serve its clients better.
+//
+// One goroutine probes on a timer, and starts one per master during a round.
 package reach
 
 import (

@@ -1,5 +1,7 @@
 // Package archive continues the store's reads into the archive on object storage (docs/development/adr/0035-tiered-storage.md). The parts of the
 // broker that serve consumers read through its Store. Those that keep the broker's own state read the local store.
+//
+// One goroutine follows the starts of queues, and up to 8 fetch blocks. A lookup may block for 5 s, so its caller must hold no lock.
 package archive
 
 import (

@@ -1,5 +1,9 @@
 // Package mirrortarget makes a replica group the target of `quorate mirror`: it stores another broker's records at their offsets, and takes over
 // that broker's pending messages at the promotion. See docs/development/adr/0038-mirror.md.
+//
+// Goroutines replay the state and count the pending messages. On the master, others repeat the state in the log and finish an interrupted
+// promotion. Their timers run only on a mirror. The lock writing is held across appends. The turn for pending messages and the mutex of the
+// state are held across reads and a truncation.
 package mirrortarget
 
 import (

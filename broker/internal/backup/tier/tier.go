@@ -1,5 +1,9 @@
 // Package tier copies a replica group's CommitLog and metadata to object storage (docs/development/adr/0035-tiered-storage.md). Every broker
 // derives the archive's catalog from its log. Only the master writes to the bucket.
+//
+// Goroutines replay the catalog and follow the last backup. On the master, others run the backup, the archive, the deletion and the guard
+// of full replicas. The lock applying is held while the records are read or the snapshot is written. Each job holds its turn across
+// requests to the bucket, and no client waits for a turn.
 package tier
 
 import (

@@ -1,5 +1,7 @@
 // Package access is the broker's one gate: it authenticates each request and checks it against the rights that routes.go
 // declares for its code. It also serves the requests that manage users and policies.
+//
+// A goroutine reloads the ACL file on a timer.
 package access
 
 import (

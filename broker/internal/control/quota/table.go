@@ -1,5 +1,7 @@
 // Package quota limits the rates at which topics, consumer groups and users send and receive. It holds the replicated table of
 // quotas, a token bucket for each limit, and the queue of delayed responses. See docs/development/adr/0032-quotas.md.
+//
+// One goroutine sends the delayed responses. The table's writing lock is held across its file I/O.
 package quota
 
 import (

@@ -1,5 +1,7 @@
 // Package scaling holds a replica group's state of draining, retirement and paused topics, and decides when a retirement and a
 // pause may end. See docs/development/adr/0031-scaling.md.
+//
+// The master runs one goroutine, and during a pause one more for each other master.
 package scaling
 
 import (

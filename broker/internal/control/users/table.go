@@ -1,6 +1,8 @@
 // Package users stores users and policies in the CommitLog, so that they are replicated like messages. A snapshot keeps them
 // beyond retention. Only passwords are encrypted: a broker that lacks the key still applies every revocation.
 // See docs/development/formats/acl.md.
+//
+// A goroutine replays the records and writes the snapshot, both under the table's lock. Requests read an immutable copy without it.
 package users
 
 import (

@@ -3,6 +3,8 @@
 // A Window indexes the recent CommitLog by message hash. It has no file of its own: it is rebuilt at startup, and a replica
 // keeps it current, so a failover needs no rebuild. The index only proposes candidates. A send is suppressed only after the
 // stored record has been read, compared, and found to be deliverable.
+//
+// A Window reads the CommitLog under its lock. The lock of a hash is held across an append.
 package dedup
 
 import (

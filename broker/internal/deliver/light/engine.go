@@ -1,5 +1,8 @@
 // Package light serves LMQs and lite topics. Their state is in the store's index (internal/storage/lightqueue), which the master changes by
 // appending records. In memory it keeps only who subscribes to what, and where a pop should look. See docs/development/adr/0036-lite-topics.md.
+//
+// One goroutine tidies consumer offsets. On the master, others handle commits and lapses, expiry and copying, and each long poll has one. A
+// term's writing lock is held across an append, and comes before the mutex of the index. The mutex of its roster is held across no I/O.
 package light
 
 import (

@@ -1,6 +1,8 @@
 // Package logical serves the logical queues of static topics. It changes mappings, translates the requests about offsets, and
 // reaches the replica groups that hold a queue's earlier items. Sends and pulls translate their own requests with its help.
 // See docs/development/adr/0037-static-topics.md.
+//
+// A send to a static topic holds a read lock across its append, which a change of the mapping waits for.
 package logical
 
 import (

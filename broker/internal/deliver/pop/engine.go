@@ -4,6 +4,9 @@
 // Every change is a record in RocketMQ's revive topic, called the journal here, and a request succeeds only when its records
 // are acknowledged like messages. The master keeps the resulting table in memory and rebuilds it when its term begins. See
 // docs/development/adr/0022-pop.md.
+//
+// On the master, goroutines redeliver messages, write snapshots and import RocketMQ's records, and each long poll has one. The table's
+// mutex is held across an append. A queue's reading lock comes before it, and is held across a read.
 package pop
 
 import (

@@ -1,6 +1,8 @@
 // Package rebalance shortens the pause of an old Java push consumer whose offset the broker has moved. Such a client releases the
 // queue after 10 s, and takes it again at its next rebalance, which may be 20 s later. The broker therefore requests a rebalance. The
 // request is only a hint: if it is lost or comes too early, the periodic rebalance still follows.
+//
+// One goroutine sends the requests that are due. Its timer runs only while one is scheduled.
 package rebalance
 
 import (

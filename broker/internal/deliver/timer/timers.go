@@ -1,6 +1,9 @@
 // Package timer delivers timer messages and serves their recall. Timers wait in RocketMQ's timer queue, and every broker indexes
 // them by due time. Each delivery carries a mark of the progress so far, so the CommitLog alone decides which timers are pending
 // after a crash or a failover (docs/development/adr/0021-timers.md).
+//
+// From the first timer on, goroutines deliver, index, save and poll the master. The lock following is held while the CommitLog is read or a
+// batch is written, and recalling across the append of a recall.
 package timer
 
 import (

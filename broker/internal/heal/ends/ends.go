@@ -1,6 +1,8 @@
 // Package ends gives every member of a replica group the ends of the queues that have no retained record, so that their
 // offsets never restart. A replica copies them from its master. A master whose store lacks some repairs them through the
 // CommitLog. The store persists them. See docs/development/adr/0027-queue-ends.md.
+//
+// On the master, a goroutine makes the repair on a timer.
 package ends
 
 import (

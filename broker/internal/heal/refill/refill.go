@@ -1,6 +1,8 @@
 // Package refill finds out whether another member of the replica group has unexpired messages that precede this broker's CommitLog,
 // and fetches them if the disk has room. While such a fetch can succeed, the store keeps consumers from being moved past those
 // messages. Without room they count as expired, because the disk then limits the retention.
+//
+// One goroutine polls and fetches, and starts one per member while it queries them.
 package refill
 
 import (

@@ -1,5 +1,8 @@
 // Package repair replaces damaged CommitLog records with another member's copy, rebuilds damaged ConsumeQueue entries from the
 // local log, and scrubs both in the background so that damage is found while good copies exist (ADR 0041).
+//
+// The repair, the rebuild and the scrub have one goroutine each, and a fetch starts one per member. The repair holds its turn across
+// requests to other members, and the lock of repair.json across its write. No client waits for either.
 package repair
 
 import (

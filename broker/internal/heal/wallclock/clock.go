@@ -1,5 +1,7 @@
 // Package wallclock compares a broker's wall clock with those of the other members of its replica group, so that one wrong clock
 // neither expires shared data nor fires timers early. See docs/development/adr/0043-clocks.md.
+//
+// One goroutine compares on a timer, and starts one per member during a round.
 package wallclock
 
 import (

@@ -1,5 +1,8 @@
 // Package replicagroup is a replicated state's view of its replica group: what a master needs to change the state, and how a replica
 // copies it.
+//
+// On a replica, each Copier has a goroutine, and one more per request, which notices a change of master. A Copier holds its turn across the
+// request, and adopting while the response changes the state. Both come before the locks of the state.
 package replicagroup
 
 import (

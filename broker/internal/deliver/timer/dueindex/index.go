@@ -1,5 +1,7 @@
 // Package dueindex keeps pending timers sorted by due time, in bounded memory. New entries collect in a heap, which Save merges
 // into immutable sorted files. Entries are never deleted one by one: a Mark finishes a range of them.
+//
+// The index reads blocks under its lock.
 package dueindex
 
 import (
