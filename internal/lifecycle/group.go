@@ -1,4 +1,5 @@
-// Package lifecycle runs the parts of a server: started in order, stopped in reverse.
+// Package lifecycle runs the parts of a server: started in order, stopped in reverse. It also has the ways in which their goroutines
+// wait: Sleep, Poll, Signal and two mutexes.
 //
 // Run(ctx) owns its goroutines, and returns after they exit. A broker stops in this order: it unregisters, drains, stops its loops, writes
 // metadata, flushes, writes the checkpoint and closes.

@@ -1,6 +1,9 @@
 package lifecycle
 
-import "sync"
+import (
+	"context"
+	"sync"
+)
 
 // SlowMutex is a mutex that may be held across a pause or a request. On the fake time of testing/synctest, a goroutine that
 // waits for a sync.Mutex stops the clock, so its holder would never wake. The zero value is unlocked.
@@ -54,3 +57,23 @@ func (m *SlowMutex) Unlock() {
 	m.held = false
 	m.released.Signal()
 }
+
+// ContextMutex is a mutex whose waiters give up when their context ends. It may be held across a request or file I/O. A send on it
+// also locks it, for a caller without a context. Use NewContextMutex.
+type ContextMutex chan struct{}
+
+// NewContextMutex returns an unlocked mutex.
+func NewContextMutex() ContextMutex { return make(ContextMutex, 1) }
+
+// Lock takes the mutex, or returns the cause of the end of ctx.
+func (m ContextMutex) Lock(ctx context.Context) error {
+	select {
+	case m <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Unlock frees the mutex.
+func (m ContextMutex) Unlock() { <-m }

@@ -1,6 +1,8 @@
 package lifecycle_test
 
 import (
+	"context"
+	"errors"
 	"sync"
 	"testing"
 	"time"
@@ -53,4 +55,14 @@ func TestAHolderThatLocksAgainAtOnceStarvesNobody(t *testing.T) {
 		all.Wait()
 		require.Less(t, rounds, 4*waiters)
 	})
+}
+
+func TestContextMutexWaiterGivesUpWithTheCause(t *testing.T) {
+	m, cause := lifecycle.NewContextMutex(), errors.New("stopped")
+	require.NoError(t, m.Lock(t.Context()))
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(cause)
+	require.ErrorIs(t, m.Lock(ctx), cause)
+	m.Unlock()
+	require.NoError(t, m.Lock(t.Context()))
 }
