@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -150,10 +151,8 @@ func (c *Client) storedTopic(ctx context.Context, addr, offsetID string) (string
 			r, err := message.DecodeRecord(stored, false)
 			return string(r.Topic), err
 		}
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, readBackInterval) {
 			return "", ctx.Err()
-		case <-time.After(readBackInterval):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -56,7 +57,7 @@ type Client struct {
 	routes    map[string]*Route // nil after forgetRoute
 	producers map[string]*Producer
 	consumers map[string]*Consumer
-	changed   chan struct{} // tells Run that a heartbeat is due
+	changed   lifecycle.Signal // tells Run that a heartbeat is due
 }
 
 var instances atomic.Uint64
@@ -90,7 +91,7 @@ func New(cfg Config, logger *slog.Logger) (*Client, error) {
 	}
 	c := &Client{
 		cfg: cfg, logger: logger.With("component", "client"), routes: map[string]*Route{},
-		producers: map[string]*Producer{}, consumers: map[string]*Consumer{}, changed: make(chan struct{}, 1),
+		producers: map[string]*Producer{}, consumers: map[string]*Consumer{}, changed: lifecycle.NewSignal(),
 	}
 	router, err := remoting.NewRouter(c.callbacks())
 	if err != nil {
@@ -162,8 +163,5 @@ func (c *Client) invokeNameServer(ctx context.Context, req protocol.Request) ([]
 
 // announce makes Run send a heartbeat soon.
 func (c *Client) announce() {
-	select {
-	case c.changed <- struct{}{}:
-	default: // one is due already
-	}
+	c.changed.Raise()
 }

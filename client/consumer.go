@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
@@ -54,7 +55,7 @@ type Consumer struct {
 	cfg          ConsumerConfig
 	handle       Handler
 	registration protocol.ConsumerData
-	due          chan struct{}
+	due          lifecycle.Signal
 
 	mu       sync.Mutex
 	progress map[Queue]int64 // next offset to consume
@@ -77,7 +78,7 @@ func (c *Client) NewConsumer(cfg ConsumerConfig, handle Handler) *Consumer {
 		registration.SubscriptionDataSet = append(registration.SubscriptionDataSet, newSubscription(topic, cfg.Subscriptions[topic], version))
 	}
 	co := &Consumer{
-		client: c, cfg: cfg, handle: handle, registration: registration, due: make(chan struct{}, 1),
+		client: c, cfg: cfg, handle: handle, registration: registration, due: lifecycle.NewSignal(),
 		progress: map[Queue]int64{}, dirty: map[Queue]bool{},
 	}
 	c.mu.Lock()
@@ -88,10 +89,7 @@ func (c *Client) NewConsumer(cfg ConsumerConfig, handle Handler) *Consumer {
 }
 
 func (co *Consumer) rebalanceSoon() {
-	select {
-	case co.due <- struct{}{}:
-	default: // one is due already
-	}
+	co.due.Raise()
 }
 
 // reader is one queue being read.
@@ -281,12 +279,7 @@ func (co *Consumer) pause(ctx context.Context, what string, q Queue, err error, 
 		return false
 	}
 	co.client.logger.Warn("retrying after a pause", "what", what, "queue", q.String(), "error", err)
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
+	return lifecycle.Sleep(ctx, d)
 }
 
 // start finds where to begin, and locks the queue when order is asked for.

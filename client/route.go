@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"
 )
@@ -211,10 +212,8 @@ func (c *Client) WaitForRoute(ctx context.Context, topic string) (*Route, error)
 		if err == nil && len(r.QueueDatas) > 0 {
 			return r, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, interval) {
 			return nil, errors.Join(err, context.Cause(ctx))
-		case <-time.After(interval):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -43,7 +44,7 @@ type Console struct {
 	page   *page
 
 	viewers atomic.Int64
-	hurry   chan struct{} // capacity 1: somebody watches now
+	hurry   lifecycle.Signal // somebody watches now
 
 	mu      sync.Mutex
 	past    past
@@ -58,7 +59,7 @@ func New(cfg Config, source Source, logger *slog.Logger) (*Console, error) {
 		return nil, err
 	}
 	c := &Console{
-		cfg: cfg, source: source, logger: logger.With("component", "console"), page: p, hurry: make(chan struct{}, 1),
+		cfg: cfg, source: source, logger: logger.With("component", "console"), page: p, hurry: lifecycle.NewSignal(),
 		changed: make(chan struct{}), past: newPast(),
 	}
 	c.last = look{At: time.Now()}

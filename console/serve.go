@@ -139,10 +139,7 @@ func (c *Console) live(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer c.viewers.Add(-1)
-	select {
-	case c.hurry <- struct{}{}:
-	default: // one is waiting
-	}
+	c.hurry.Raise()
 	w.Header().Set("Content-Type", "text/event-stream")
 	out := http.NewResponseController(w)
 	sent := map[string]string{}

@@ -45,6 +45,7 @@ import (
 	"github.com/quorate/quorate/controller/replicas"
 	"github.com/quorate/quorate/internal/conf/preflight"
 	"github.com/quorate/quorate/internal/handlers/clustergate"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -62,7 +63,7 @@ type Server struct {
 	notices  *notices
 	logger   *slog.Logger
 	started  time.Time // of Run; times of leases and liveness are counted from it
-	wake     chan struct{}
+	wake     lifecycle.Signal
 	figures  *figures
 	work     sync.WaitGroup // elections that are being proposed
 
@@ -96,7 +97,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		settings: newSettings(cfg), machine: newMachine(), heard: lead.NewHeard(), logger: logger, wake: make(chan struct{}, 1),
+		settings: newSettings(cfg), machine: newMachine(), heard: lead.NewHeard(), logger: logger, wake: lifecycle.NewSignal(),
 		figures: newFigures(), gate: gate, started: time.Now(),
 	}
 	s.peers.set(cfg, serving)
@@ -194,10 +195,7 @@ func (s *Server) logEvent(e replicas.Event) {
 
 // poke has the leader look at its groups soon.
 func (s *Server) poke() {
-	select {
-	case s.wake <- struct{}{}:
-	default: // one is waiting
-	}
+	s.wake.Raise()
 }
 
 // replyFor is the one place where errors become codes.

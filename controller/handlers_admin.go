@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/buildinfo"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -111,10 +112,8 @@ func (s *Server) decided(ctx context.Context, r replicas.Result, wanted ha.Broke
 				Remark: fmt.Sprintf("broker %d was elected: broker %d has a shorter log, is not ready, or did not report in time", g.Master, wanted),
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, decidedEvery) {
 			r.Remark = replicas.WaitingFor(&g, ha.ElectMaster(g.BallotOf(s.reports(&g))))
-		case <-time.After(decidedEvery):
 		}
 	}
 	return r

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/controller/lead"
 	"github.com/quorate/quorate/controller/replicas"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -210,11 +211,9 @@ func (s *Server) hold(ctx context.Context, name string) (release func(), err err
 		if !electing {
 			return release, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, decidedEvery) {
 			release()
 			return nil, ctx.Err()
-		case <-time.After(decidedEvery):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/controller/replicas"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -27,14 +28,14 @@ type notices struct {
 	client *remoting.Client
 	logger *slog.Logger
 	most   int
-	wake   chan struct{}
+	wake   lifecycle.Signal
 
 	mu      sync.Mutex
 	waiting map[string]*protocol.Command
 }
 
 func newNotices(client *remoting.Client, most int, logger *slog.Logger) *notices {
-	return &notices{client: client, logger: logger, most: most, wake: make(chan struct{}, 1), waiting: map[string]*protocol.Command{}}
+	return &notices{client: client, logger: logger, most: most, wake: lifecycle.NewSignal(), waiting: map[string]*protocol.Command{}}
 }
 
 func (n *notices) put(addr string, c *protocol.Command) {
@@ -45,10 +46,7 @@ func (n *notices) put(addr string, c *protocol.Command) {
 		return
 	}
 	n.waiting[addr] = c
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	n.wake.Raise()
 }
 
 func (n *notices) take() map[string]*protocol.Command {

@@ -273,10 +273,7 @@ func (s *Server) updateConfig(ctx context.Context, c remoting.Call[protocol.Upda
 	s.mu.Lock()
 	s.table.Reconfigure(tableConfig(s.settings.fixed, live))
 	s.mu.Unlock()
-	select {
-	case s.rescan <- struct{}{}:
-	default: // one is waiting
-	}
+	s.rescan.Raise()
 	s.logger.Info("configuration changed by request", "remote", c.Conn.RemoteAddr(), "keys", bytes.Count(c.Body, []byte("=")))
 	return &remoting.Reply{}, nil
 }

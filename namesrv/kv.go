@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 )
@@ -42,13 +43,13 @@ type kvStore struct {
 	fs         vfs.FS
 	path       string // "": memory only
 	entriesMax int
-	turn       chan struct{}
+	turn       lifecycle.ContextMutex
 	state      atomic.Pointer[kvState]
 }
 
 // openKV reads the file; one that cannot be read or parsed is an error, not an empty table.
 func openKV(fsys vfs.FS, path string, entriesMax int) (*kvStore, error) {
-	k := &kvStore{fs: fsys, path: path, entriesMax: entriesMax, turn: make(chan struct{}, 1)}
+	k := &kvStore{fs: fsys, path: path, entriesMax: entriesMax, turn: lifecycle.NewContextMutex()}
 	var file kvFile
 	if path != "" {
 		content, err := readFile(fsys, path)
@@ -115,12 +116,10 @@ func (k *kvStore) set(ctx context.Context, e protocol.KVEntry) error {
 // change persists and publishes the changes that are newer than the present entries, and returns them. Changes that leave
 // the entries as they are, such as deletions of topics, are published even if they cannot be written.
 func (k *kvStore) change(ctx context.Context, changes func(*kvState) []protocol.KVEntry) ([]protocol.KVEntry, error) {
-	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
-	case <-ctx.Done():
+	if k.turn.Lock(ctx) != nil {
 		return nil, ctx.Err()
 	}
+	defer k.turn.Unlock()
 	before := k.state.Load()
 	next, applied := before.with(changes(before))
 	if next.version == before.version {

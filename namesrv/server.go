@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/internal/handlers/clustergate"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv/route"
@@ -40,7 +41,7 @@ type Server struct {
 	logger    *slog.Logger
 	notices   chan route.Notice
 	figures   *figures
-	rescan    chan struct{} // the scan interval changed
+	rescan    lifecycle.Signal // the scan interval changed
 
 	unrecorded   chan groupRecord // see noteGroup
 	proxyChanges chan proxyChange // see noteProxy
@@ -76,7 +77,7 @@ func New(cfg Config, logger *slog.Logger) (*Server, error) {
 	logger = ratelog.New(logger).With("component", "namesrv") // a stranger can make it complain
 	s := &Server{
 		settings: newSettings(cfg), kv: kv, announced: newAnnouncements(), fs: cfg.FS, logger: logger,
-		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: make(chan struct{}, 1), figures: newFigures(), gate: &gate,
+		notices: make(chan route.Notice, cfg.NoticesQueueMax), rescan: lifecycle.NewSignal(), figures: newFigures(), gate: &gate,
 		table: route.New(tableConfig(cfg, cfg.Reloadable)), changed: make(chan struct{}), unrecorded: make(chan groupRecord, unrecordedMax),
 		arrived: new(sync.Map), proxyChanges: make(chan proxyChange, announcementsMax),
 	}

@@ -22,7 +22,7 @@ func (k *Keeper) act(ctx context.Context) error {
 		stop()
 	}()
 	failures := ratelog.Fault(k.deps.Logger, slog.LevelError, "cannot switch to the assigned role", "broker has switched to the assigned role")
-	kick(k.turn) // the role that registration gave
+	k.turn.Raise() // the role that registration gave
 	for {
 		select {
 		case <-ctx.Done():
@@ -38,7 +38,7 @@ func (k *Keeper) act(ctx context.Context) error {
 			failures.Report(ctx, err)
 		}
 		if err != nil {
-			time.AfterFunc(time.Second, func() { kick(k.turn) })
+			time.AfterFunc(time.Second, func() { k.turn.Raise() })
 		}
 		if stop = next; stop == nil {
 			stop = func() {}
@@ -59,7 +59,7 @@ const (
 // enter. Bounded by handOverMax; then it says who is missing, and the group waits for them or for this broker.
 func (k *Keeper) Succession(ctx context.Context) error {
 	<-ctx.Done()
-	kick(k.check)
+	k.check.Raise()
 	missing := ""
 	await(context.WithoutCancel(ctx), handOverMax, func() bool {
 		var waits bool
@@ -170,13 +170,13 @@ func (k *Keeper) begin(ctx context.Context) (stop func(), err error) {
 	k.follower = nil
 	k.mu.Unlock()
 	k.steps.Unlock()
-	kick(k.hurry) // an election may wait to hear so
+	k.hurry.Raise() // an election may wait to hear so
 	why := turned(v, promised)
 	k.deps.Server.Reset(why)
 	switch v.Master {
 	case group.NoMaster:
 		k.deps.Logger.Info("the replica group has no master", "master_epoch", int32(v.Epoch), "reason", why)
-		kick(k.soon)
+		k.soon.Raise()
 		return nil, nil
 	case id:
 		return k.lead(ctx, v)
@@ -238,7 +238,7 @@ func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error
 		Quorum: policy.Quorum, Lease: k.cfg.Leased(), Clock: k.deps.Clock, Changed: k.deps.Changed, EarlyElection: k.cfg.early(),
 		ReplicaLost: func() {
 			if policy.Quorum.AllInSyncSet { // every send waits until it has left the set
-				kick(k.check)
+				k.check.Raise()
 			}
 		},
 	}, log)
@@ -271,14 +271,14 @@ func (k *Keeper) enter(term *replication.Term, set *group.SyncState, policy Poli
 	k.term, k.count = term, group.NewAckCount(k.firstCopies(v.Epoch, policy))
 	k.obey()
 	if k.drained {
-		kick(k.elected)
+		k.elected.Raise()
 	}
 	k.setMu.Lock()
 	k.set = set
 	k.setMu.Unlock()
 	k.published.Store(term)
-	kick(k.check)
-	kick(k.hurry) // for its lease
+	k.check.Raise()
+	k.hurry.Raise() // for its lease
 	return true
 }
 
@@ -289,7 +289,7 @@ func (k *Keeper) follow(ctx context.Context, v group.View) (stop func()) {
 	}, k.deps.Log, func(ctx context.Context) (replication.Upstream, error) {
 		up, err := k.deps.Upstream(ctx, v.MasterAddr, k.id)
 		if err != nil {
-			kick(k.soon) // it may be at another address since it was started anew
+			k.soon.Raise() // it may be at another address since it was started anew
 		}
 		return up, err
 	}, k.deps.Event, k.deps.Logger)

@@ -30,7 +30,7 @@ func (k *Keeper) noteMove(h Heartbeat, a Answer) {
 	if a.MoveTo != 0 {
 		k.move.Store(&move{epoch: h.Epoch, successor: a.MoveTo, reason: a.MoveReason})
 	}
-	kick(k.balance)
+	k.balance.Raise()
 }
 
 // keepBalanced carries out moves. It also reads the delay for the next heartbeat, which must not wait for it.

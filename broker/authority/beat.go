@@ -84,7 +84,7 @@ func (k *Keeper) answered(ctx context.Context, a Answer, sent time.Duration) {
 		k.install(a.Grant, sent)
 	}
 	if a.Epoch > k.View().Epoch {
-		kick(k.soon) // the notice of it was lost
+		k.soon.Raise() // the notice of it was lost
 	}
 	if a.Ballot > 0 {
 		if err := k.fence(ctx, a.Ballot); err != nil {

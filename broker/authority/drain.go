@@ -53,7 +53,7 @@ func (k *Keeper) Resume() {
 	k.away.Store(false)
 	k.mu.Unlock()
 	k.deps.Logger.Info("broker is eligible for election again")
-	kick(k.hurry)
+	k.hurry.Raise()
 }
 
 // Drain hands the mastership over: writes stop, those under way are answered, a replica has everything on its disk, and the
@@ -101,7 +101,7 @@ func (k *Keeper) handBack(ctx context.Context) {
 // handOn is Drain, of which one is under way at a time.
 func (k *Keeper) handOn(ctx context.Context) (closed time.Duration, err error) {
 	// Right after an election this broker is master to be, and its replicas have to enter the set: all that needs a moment.
-	kick(k.check)
+	k.check.Raise()
 	within, cancel := context.WithTimeout(ctx, drainMax)
 	defer cancel()
 	await(within, drainMax, func() bool {
@@ -256,7 +256,7 @@ func (k *Keeper) beginDrain() (*replication.Term, error) {
 	case k.term == nil:
 		k.drained, k.told = true, false
 		k.away.Store(true)
-		kick(k.hurry)
+		k.hurry.Raise()
 		return nil, nil
 	}
 	set := k.member.View().Set

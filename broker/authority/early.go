@@ -53,12 +53,12 @@ func (k *Keeper) mayForward() bool {
 // requested afterwards: none is granted once a ballot has begun.
 func (k *Keeper) StillLeads(ctx context.Context) (leads bool) {
 	asked := k.deps.Clock()
-	kick(k.hurry)
+	k.hurry.Raise()
 	await(ctx, stillLeadsMax, func() bool {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if k.renewed.last == asked { // on a coarse clock, that renewal cannot be told from an earlier one
-			kick(k.hurry)
+			k.hurry.Raise()
 		}
 		leads = k.term != nil && (!k.cfg.early() || k.renewed.last > asked)
 		return leads || k.term == nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 )
 
@@ -28,10 +29,8 @@ func (k *Keeper) enroll(ctx context.Context) error {
 		}
 		absence.Report(ctx, err)
 		failures++
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, wait) {
 			return ctx.Err()
-		case <-time.After(wait):
 		}
 	}
 }

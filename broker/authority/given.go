@@ -51,7 +51,7 @@ func (k *Keeper) noticed(_ context.Context, c remoting.Call[protocol.NotifyRoleC
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	if h.FenceEpoch != nil { // heartbeats ask for the fence, and report
-		kick(k.hurry)
+		k.hurry.Raise()
 		return &remoting.Reply{}, nil
 	}
 	if h.SyncStateSetEpoch != nil {

@@ -141,7 +141,7 @@ func (k *Keeper) judged(h Heartbeat, a Answer, sent time.Duration) {
 	o.suspected, o.successor, o.judged = a.Isolated, a.Successor, sent
 	if a.StepDown {
 		o.stepDown = h.Epoch
-		kick(k.relieved)
+		k.relieved.Raise()
 	}
 	isolated := o.suspected && sent-o.since >= isolatedAfter
 	leads, follower := k.term != nil && a.Ballot == 0 && a.Epoch == h.Epoch, k.follower
@@ -159,7 +159,7 @@ func (k *Keeper) judged(h Heartbeat, a Answer, sent time.Duration) {
 // a heartbeat to find out, so a condition that was just raised counts. Without a response in time it reports true.
 func (k *Keeper) HandsOver(ctx context.Context) bool {
 	asked, successor := k.deps.Clock(), true
-	kick(k.hurry)
+	k.hurry.Raise()
 	await(ctx, stillLeadsMax, func() bool {
 		k.mu.Lock()
 		defer k.mu.Unlock()
@@ -172,7 +172,7 @@ func (k *Keeper) HandsOver(ctx context.Context) bool {
 			successor = false
 		default:
 			if k.outlook.judged == asked { // on a coarse clock, that heartbeat cannot be told from an earlier one
-				kick(k.hurry)
+				k.hurry.Raise()
 			}
 			return false
 		}

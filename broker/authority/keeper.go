@@ -115,20 +115,20 @@ type Keeper struct {
 	incarnation     incarnation
 	unheard         *ratelog.Lasting // failed heartbeats
 
-	turn  chan struct{} // capacity 1: the role changed
-	soon  chan struct{} // capacity 1: ask the Controller now
-	check chan struct{} // capacity 1: look at the sync-state set now
-	hurry chan struct{} // capacity 1: heartbeat now
-	owing chan struct{} // capacity 1: a mastership ended before the disk had what it acknowledged
+	turn  lifecycle.Signal // the role changed
+	soon  lifecycle.Signal // ask the Controller now
+	check lifecycle.Signal // look at the sync-state set now
+	hurry lifecycle.Signal // heartbeat now
+	owing lifecycle.Signal // a mastership ended before the disk had what it acknowledged
 
-	relieved chan struct{}       // capacity 1: the Controllers have asked this master to step down
-	elected  chan struct{}       // capacity 1: a drained broker has become master
+	relieved lifecycle.Signal    // the Controllers have asked this master to step down
+	elected  lifecycle.Signal    // a drained broker has become master
 	draining lifecycle.SlowMutex // one drain at a time; taken before all below
 	away     atomic.Bool         // it is drained, or about to be: what clients ask goes to the master
 	mistaken atomic.Int64        // clients may take it for the master until then, on Deps.Clock; 0: it is, or they do not
 	passed   atomic.Int64        // requests that went there
 
-	balance      chan struct{}        // capacity 1: a heartbeat has had its response
+	balance      lifecycle.Signal     // a heartbeat has had its response
 	balanceDelay atomic.Int64         // the last result of Deps.Balancing
 	move         atomic.Pointer[move] // requested and not begun
 	moving       lifecycle.SlowMutex  // held during a move, so that a drain waits for it; taken before draining
@@ -181,9 +181,9 @@ func New(cfg Config, policy Policy, timing group.Timing, cluster, broker, addr s
 		cfg: cfg, policy: policy, timing: timing, cluster: cluster, broker: broker, addr: addr, deps: deps, duties: duties,
 		identity:    identityFile{fsys: deps.Files, name: deps.Identity, cluster: cluster, broker: broker},
 		incarnation: incarnation{fsys: deps.Files, name: deps.Incarnation},
-		turn:        make(chan struct{}, 1), soon: make(chan struct{}, 1), check: make(chan struct{}, 1),
-		hurry: make(chan struct{}, 1), owing: make(chan struct{}, 1), elected: make(chan struct{}, 1), relieved: make(chan struct{}, 1),
-		balance: make(chan struct{}, 1),
+		turn:        lifecycle.NewSignal(), soon: lifecycle.NewSignal(), check: lifecycle.NewSignal(),
+		hurry: lifecycle.NewSignal(), owing: lifecycle.NewSignal(), elected: lifecycle.NewSignal(), relieved: lifecycle.NewSignal(),
+		balance: lifecycle.NewSignal(),
 		unheard: ratelog.Absence(deps.Logger, "no Controller accepts this broker's heartbeats", "a Controller accepts this broker's heartbeats again"),
 	}
 	var err error
@@ -339,7 +339,7 @@ func (k *Keeper) Noticed(v group.View) {
 			level = slog.LevelDebug
 		}
 		k.deps.Logger.Log(context.Background(), level, "cannot apply the Controller's role change notification", "error", err)
-		kick(k.soon)
+		k.soon.Raise()
 	}
 }
 
@@ -360,7 +360,7 @@ func (k *Keeper) learn(v group.View) error {
 		return k.take(k.member.Fence(k.member.View().Epoch+1), errRecalled)
 	}
 	if step.Adopt {
-		kick(k.check)
+		k.check.Raise()
 		return k.adoptSet(v)
 	}
 	return k.take(step, turned(k.member.View(), k.member.Promised()))
@@ -381,7 +381,7 @@ func (k *Keeper) take(step group.Step, cause error) error {
 		}
 	}
 	if step.Turn {
-		kick(k.turn)
+		k.turn.Raise()
 	}
 	return nil
 }
@@ -396,7 +396,7 @@ func (k *Keeper) endTerm(cause error) {
 	if owes := k.term.Owes(); owes > 0 {
 		k.member.Ended(owes)
 		k.deps.Log.RequestFlush()
-		kick(k.owing)
+		k.owing.Raise()
 	}
 	if errors.Is(cause, errStopped) || k.mayForward() {
 		k.mayBeMistaken()
@@ -409,11 +409,4 @@ func (k *Keeper) endTerm(cause error) {
 	k.set = nil
 	k.setMu.Unlock()
 	k.deps.Logger.Info("broker is no longer master", "reason", cause) // the Controllers know whether that was planned, and warn if not
-}
-
-func kick(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

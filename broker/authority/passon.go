@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/wire/request"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -91,10 +92,8 @@ func (k *Keeper) askSuccessor(ctx context.Context, cmd *protocol.Command) (*remo
 		if err != nil || !notReady(cmd, reply) || throttled(cmd, reply) {
 			return reply, err
 		}
-		select {
-		case <-within.Done():
+		if !lifecycle.Sleep(within, handOverLook) {
 			return reply, nil
-		case <-time.After(handOverLook):
 		}
 	}
 }

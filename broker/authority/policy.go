@@ -19,7 +19,7 @@ func (k *Keeper) SetQuorum(q ha.QuorumPolicy) {
 		k.obey()
 	}
 	k.mu.Unlock()
-	kick(k.check)
+	k.check.Raise()
 }
 
 // obey has the mastership follow what is asked for, as far as it may. mu is held.

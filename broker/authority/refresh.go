@@ -2,6 +2,6 @@ package authority
 
 // Refresh sends a heartbeat and polls the Controllers now. It replaces a role notification that cannot be authenticated.
 func (k *Keeper) Refresh() {
-	kick(k.hurry)
-	kick(k.soon)
+	k.hurry.Raise()
+	k.soon.Raise()
 }

@@ -26,7 +26,7 @@ func (k *Keeper) settle(ctx context.Context) error {
 			k.deps.Logger.Warn("broker cannot join elections until it has flushed the messages it acknowledged from memory", "acknowledged", owes, "on_disk", durable.Load())
 			_ = durable.Wait(ctx, owes) // however it ends, the next heartbeat looks where the disk stands
 		}
-		kick(k.hurry)
+		k.hurry.Raise()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -69,9 +70,7 @@ func (k *Keeper) memberAddresses(ctx context.Context) (map[ha.BrokerID]string, e
 		if err == nil {
 			return addrs, nil
 		}
-		select {
-		case <-time.After(leaderRetryPause):
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, leaderRetryPause) {
 			return nil, err
 		}
 	}

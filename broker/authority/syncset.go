@@ -108,7 +108,7 @@ func (k *Keeper) propose(ctx context.Context, term *replication.Term, p group.Pr
 				s.Void()
 			}
 		})
-		kick(k.soon) // what the Controller knows is read anew
+		k.soon.Raise() // what the Controller knows is read anew
 	default:
 		k.withSet(func(s *group.SyncState) { s.Unanswered() })
 	}

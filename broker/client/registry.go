@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/cluster/membership"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/internal/wire/filter"
 	"github.com/quorate/quorate/protocol"
@@ -129,8 +130,8 @@ type Registry struct {
 
 	subscribers map[string][]string // online consumer groups by topic, sorted; guarded by mu
 
-	unnotified map[string]bool // groups with a pending change notification; guarded by mu
-	notify     chan struct{}   // wakes Run when unnotified gains a group
+	unnotified map[string]bool  // groups with a pending change notification; guarded by mu
+	notify     lifecycle.Signal // wakes Run when unnotified gains a group
 
 	rejoin rejoin // guarded by mu
 
@@ -180,7 +181,7 @@ func New(cfg Config, groups Groups, topics Topics, logger *slog.Logger) *Registr
 	r := &Registry{
 		cfg: cfg, groups: groups, topics: topics, logger: logger, consumers: map[string]*consumers{},
 		producers: map[string]map[uint64]*Member{}, conns: map[uint64]*presence{}, prints: map[string]int32{},
-		subscribed: map[string]*topicMap{}, unnotified: map[string]bool{}, notify: make(chan struct{}, 1),
+		subscribed: map[string]*topicMap{}, unnotified: map[string]bool{}, notify: lifecycle.NewSignal(),
 	}
 	r.departed, r.subscribers = map[string]departed{}, map[string][]string{}
 	r.unreviewed, r.namespaces = map[string]bool{}, map[string]bool{}
@@ -486,10 +487,7 @@ func (r *Registry) noticeTo(g *consumers) notice {
 }
 
 func (r *Registry) notifySoon() {
-	select {
-	case r.notify <- struct{}{}:
-	default:
-	}
+	r.notify.Raise()
 }
 
 func (r *Registry) pendingNotices() (notices []notice) {

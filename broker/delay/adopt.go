@@ -15,7 +15,7 @@ func (s *Schedule) Adopt(content []byte, onlyAhead bool) (bool, error) {
 		return false, fmt.Errorf("decode delay offsets from another broker: %w", err)
 	}
 	s.saving <- struct{}{}
-	defer func() { <-s.saving }()
+	defer s.saving.Unlock()
 	changed := false
 	for level, offset := range d.Offsets {
 		if s.progress.adopt(level, offset, d.Marks.of(level), onlyAhead) {
@@ -29,7 +29,7 @@ func (s *Schedule) Adopt(content []byte, onlyAhead bool) (bool, error) {
 // other messages may follow.
 func (s *Schedule) Cut(queueID int32, end int64) error {
 	s.saving <- struct{}{}
-	defer func() { <-s.saving }()
+	defer s.saving.Unlock()
 	level := int(queueID) + 1
 	beyond := s.progress.next(level) > end
 	if beyond {

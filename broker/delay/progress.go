@@ -161,12 +161,10 @@ func (s *Schedule) Begin() error {
 // persist writes the progress once everything delivered up to it is durable, so that no crash can lose a delivery that the
 // file calls done.
 func (s *Schedule) persist(ctx context.Context) error {
-	select {
-	case s.saving <- struct{}{}:
-		defer func() { <-s.saving }()
-	case <-ctx.Done():
-		return fmt.Errorf("write %s: %w", fileName, context.Cause(ctx))
+	if err := s.saving.Lock(ctx); err != nil {
+		return fmt.Errorf("write %s: %w", fileName, err)
 	}
+	defer s.saving.Unlock()
 	d, changed := s.progress.copyOf(time.Now(), true)
 	if !changed {
 		return nil

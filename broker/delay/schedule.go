@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/heal/wallclock"
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
@@ -125,8 +126,8 @@ type Schedule struct {
 	lastStored  int   // highest level with a queue at the start
 	searchBytes int64 // searchBytesMax, less in tests
 
-	saving      chan struct{} // capacity 1: held from a copy of the progress until it is written, so that no older copy follows
-	writeFailed bool          // the last write of the progress failed; guarded by saving
+	saving      lifecycle.ContextMutex // held from a copy of the progress until it is written, so that no older copy follows
+	writeFailed bool                   // the last write of the progress failed; guarded by saving
 }
 
 // New reads the progress of an earlier run. It starts nothing.
@@ -140,7 +141,7 @@ func New(cfg Config, deps Deps) (*Schedule, error) {
 	}
 	deps.Parked.Register(Topic, revive)
 	s := &Schedule{cfg: cfg, levels: levels, deps: deps, searchBytes: searchBytesMax, lastStored: lastStoredLevel(deps.Log)}
-	s.saving = make(chan struct{}, 1)
+	s.saving = lifecycle.NewContextMutex()
 	if err := s.progress.load(deps.Files, len(levels)); err != nil {
 		return nil, err
 	}

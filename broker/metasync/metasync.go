@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/broker/delay"
 	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/state/changelog"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 )
@@ -101,14 +102,14 @@ func (d Deps) sources() []Source {
 type Syncer struct {
 	deps   Deps
 	tables []Source
-	soon   chan struct{} // capacity 1: ask now
+	soon   lifecycle.Signal // ask now
 
-	asking chan struct{} // held by whoever asks for topics, so that no older answer is taken after a newer one
-	asked  time.Time     // when the last such question began; guarded by asking
-	answer error         // and its outcome
+	asking lifecycle.ContextMutex // held by whoever asks for topics, so that no older answer is taken after a newer one
+	asked  time.Time              // when the last such question began; guarded by asking
+	answer error                  // and its outcome
 
-	progressing chan struct{} // held by whoever asks for progress, likewise
-	copied      offsetsCopy   // guarded by progressing
+	progressing lifecycle.ContextMutex // held by whoever asks for progress, likewise
+	copied      offsetsCopy            // guarded by progressing
 
 	adopting chan struct{} // held while a response changes the tables
 	fences   atomic.Int64  // calls of Fence
@@ -121,7 +122,7 @@ type Syncer struct {
 func New(deps Deps) *Syncer {
 	return &Syncer{
 		deps: deps, tables: deps.sources(), left: map[string][]string{},
-		soon: make(chan struct{}, 1), asking: make(chan struct{}, 1), progressing: make(chan struct{}, 1), adopting: make(chan struct{}, 1),
+		soon: lifecycle.NewSignal(), asking: lifecycle.NewContextMutex(), progressing: lifecycle.NewContextMutex(), adopting: make(chan struct{}, 1),
 	}
 }
 
@@ -141,12 +142,10 @@ const (
 // Who comes meanwhile shares the next question. Safe for concurrent use.
 func (s *Syncer) Topics(ctx context.Context) error {
 	came := time.Now()
-	select {
-	case s.asking <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := s.asking.Lock(ctx); err != nil {
+		return err
 	}
-	defer func() { <-s.asking }()
+	defer s.asking.Unlock()
 	if s.asked.After(came) {
 		return s.answer
 	}
@@ -178,10 +177,7 @@ func (s *Syncer) All(ctx context.Context) error {
 
 // Soon makes Run ask now: something is missing here that the master may know.
 func (s *Syncer) Soon() {
-	select {
-	case s.soon <- struct{}{}:
-	default:
-	}
+	s.soon.Raise()
 }
 
 // errNoMaster is why a replica waits.
@@ -222,12 +218,10 @@ func (s *Syncer) Run(ctx context.Context) error {
 // progress takes offsets and delay progress. The answer about delays comes last and says how far the log was then: all
 // progress that was told is about records before it. Whoever is patient waits for that while the log grows, others for a period.
 func (s *Syncer) progress(ctx context.Context, patient bool) error {
-	select {
-	case s.progressing <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := s.progressing.Lock(ctx); err != nil {
+		return err
 	}
-	defer func() { <-s.progressing }()
+	defer s.progressing.Unlock()
 	for attempt := 1; ; attempt++ {
 		if err := s.fetchProgress(ctx, patient); !errors.Is(err, errObsolete) || attempt == fetchesMax {
 			return err
@@ -287,12 +281,10 @@ func (s *Syncer) fetchProgress(ctx context.Context, patient bool) error {
 			return errors.Join(failed, fmt.Errorf("the master's consumer offsets require the CommitLog up to offset %d, which is not replicated yet: %w", end, err))
 		}
 	}
-	select {
-	case s.asking <- struct{}{}: // holds off deletions, whose offsets these pages would bring back
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := s.asking.Lock(ctx); err != nil { // holds off deletions, whose offsets these pages would bring back
+		return err
 	}
-	defer func() { <-s.asking }()
+	defer s.asking.Unlock()
 	if s.removals() != removals {
 		return errObsolete
 	}

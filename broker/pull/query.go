@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/extension"
 	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/wire/filter"
 	"github.com/quorate/quorate/protocol"
@@ -94,9 +95,7 @@ func awaitMemory[T any](ctx context.Context, read func() (T, error)) (T, error) 
 		if !errors.Is(err, store.ErrBusy) || attempt == queryAttempts {
 			return result, err
 		}
-		select {
-		case <-time.After(queryRetry):
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, queryRetry) {
 			return result, err
 		}
 	}

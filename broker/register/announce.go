@@ -98,7 +98,7 @@ func (r *Registrar) full(ctx context.Context, t *target, lost bool) (change int6
 	}
 	t.fullAt, t.outdated = time.Now(), false
 	t.moves.Advance(moves)
-	notify(r.whole)
+	r.whole.Raise()
 	return s.Change, nil
 }
 

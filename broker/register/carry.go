@@ -33,20 +33,13 @@ func (r *Registrar) invokeAnnouncing(ctx context.Context, t *target, cmd *protoc
 	if err == nil {
 		version := answer.Ext.Get(protocol.FieldKVVersion)
 		t.kvVersion.Store(&version)
-		notify(r.compare)
+		r.compare.Raise()
 		if version != t.kvNoted {
 			t.kvNoted = version
-			notify(r.changed)
+			r.changed.Raise()
 		}
 	}
 	return answer, err
-}
-
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // KVChanged has a value after a NameServer has reported a change of its key-value config. One goroutine reads it.

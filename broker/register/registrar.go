@@ -99,10 +99,10 @@ type Registrar struct {
 	list    *nameservers.List
 	any     chan struct{}
 	all     chan struct{}
-	whole   chan struct{} // capacity 1: a NameServer has taken all of it
-	compare chan struct{} // capacity 1: a NameServer has reported its key-value version
-	changed chan struct{} // capacity 1: and that version is new
-	allowed atomic.Int32  // brokerPermission
+	whole   lifecycle.Signal // a NameServer has taken all of it
+	compare lifecycle.Signal // a NameServer has reported its key-value version
+	changed lifecycle.Signal // and that version is new
+	allowed atomic.Int32     // brokerPermission
 	master  atomic.Pointer[protocol.RegisterBrokerResponse]
 	rank    atomic.Pointer[rank]
 	once    sync.Once
@@ -158,7 +158,7 @@ func New(cfg Config, self Identity, topics Topics, invoker Invoker, logger *slog
 func NewFor(list *nameservers.List, cfg Config, self Identity, topics Topics, invoker Invoker, logger *slog.Logger) *Registrar {
 	r := &Registrar{
 		cfg: cfg, self: self, topics: topics, invoker: invoker, logger: logger, any: make(chan struct{}), all: make(chan struct{}),
-		whole: make(chan struct{}, 1), compare: make(chan struct{}, 1), changed: make(chan struct{}, 1), list: list, targets: map[string]*target{},
+		whole: lifecycle.NewSignal(), compare: lifecycle.NewSignal(), changed: lifecycle.NewSignal(), list: list, targets: map[string]*target{},
 	}
 	r.allowed.Store(self.Permission)
 	r.rank.Store(&rank{id: self.ID})

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -20,7 +21,7 @@ const judgePeriod = time.Second
 
 // stand is whether a replica stands in for its missing master (RIP-32). Safe for concurrent use.
 type stand struct {
-	soon chan struct{} // capacity 1: judge now
+	soon lifecycle.Signal // judge now
 
 	mu      sync.Mutex
 	acting  bool
@@ -144,10 +145,7 @@ func (k *Keeper) yield(ctx context.Context) error {
 }
 
 func (k *Keeper) judge() {
-	select {
-	case k.stand.soon <- struct{}{}:
-	default:
-	}
+	k.stand.soon.Raise()
 }
 
 // Announce tells a replica where its master replicates, before the NameServers do: it follows at once, and has ended its

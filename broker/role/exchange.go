@@ -235,10 +235,7 @@ func (k *Keeper) minimumChanged(_ context.Context, c remoting.Call[protocol.Noti
 			f.Drop()
 		}
 	}
-	select {
-	case k.members.soon <- struct{}{}:
-	default:
-	}
+	k.members.soon.Raise()
 	return &remoting.Reply{}, nil
 }
 

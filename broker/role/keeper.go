@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/internal/sys/descriptors"
@@ -137,7 +138,7 @@ func New(cfg Config, policy Policy, self Identity, deps Deps) (*Keeper, error) {
 	k.missing = ratelog.Consequence(deps.Logger, "the replica group has fewer copies than it should", "all replicas are in sync again")
 	k.policy.Store(&policy)
 	k.members.init()
-	k.stand.soon, k.refused.asked = make(chan struct{}, 1), make(chan struct{})
+	k.stand.soon, k.refused.asked = lifecycle.NewSignal(), make(chan struct{})
 	k.server = replication.NewServer(replication.ServerConfig{
 		Timing: cfg.Timing(), BatchBytes: cfg.BatchBytes, BytesPerSecond: cfg.rate(), SelfID: self.ID, Durable: cfg.ReplicaAck == Durable,
 		Slots: deps.Slots, Auto: self.Given, Cluster: deps.Cluster,

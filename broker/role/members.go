@@ -20,8 +20,8 @@ import (
 
 // watchedMembers are the brokers of this group that the NameServers call alive. Safe for concurrent use.
 type watchedMembers struct {
-	soon  chan struct{} // capacity 1: ask now
-	first chan struct{} // closed once a NameServer has told
+	soon  lifecycle.Signal // ask now
+	first chan struct{}    // closed once a NameServer has told
 
 	mu    sync.Mutex
 	known bool
@@ -30,7 +30,7 @@ type watchedMembers struct {
 }
 
 func (m *watchedMembers) init() {
-	m.soon, m.first = make(chan struct{}, 1), make(chan struct{})
+	m.soon, m.first = lifecycle.NewSignal(), make(chan struct{})
 	m.hosts = map[string]netip.Addr{}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/replication"
 )
@@ -78,9 +79,7 @@ func (k *Keeper) awaitMastership(ctx context.Context) {
 		if !told {
 			k.deps.Logger.Error("master is not registered with NameServers while another broker with the same brokerName has brokerId=0", "master", other)
 		}
-		select {
-		case <-time.After(masterPoll):
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, masterPoll) {
 			return
 		}
 	}

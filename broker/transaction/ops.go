@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -48,9 +49,7 @@ func (t *Transactions) writeOp(ctx context.Context, body []byte) {
 			return
 		}
 		failures.Report(ctx, r.Err)
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, 100*time.Millisecond) {
 			t.deps.Logger.Info("transaction op record not written; its transactions will be checked again", "error", r.Err)
 			return
 		}

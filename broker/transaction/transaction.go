@@ -27,6 +27,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/heal/wallclock"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -177,7 +178,7 @@ type Transactions struct {
 	deps     Deps
 	reserved atomic.Int64 // nanoseconds
 	live     atomic.Pointer[Reloadable]
-	changed  chan struct{} // live has changed, and Run does not know yet
+	changed  lifecycle.Signal // live has changed, and Run does not know yet
 
 	mu sync.Mutex
 	// halfNext is the first half offset that may be undecided: all below are decided or have a later place.
@@ -222,7 +223,7 @@ func New(cfg Config, deps Deps) *Transactions {
 		deps.Parked = &parked.Lot{Log: deps.Log, Writer: deps.Writer, Logger: deps.Logger}
 	}
 	deps.Parked.Register(topic.Half, restart)
-	t := &Transactions{cfg: cfg, deps: deps, ops: make(chan int64, opsWaitingMax), changed: make(chan struct{}, 1)}
+	t := &Transactions{cfg: cfg, deps: deps, ops: make(chan int64, opsWaitingMax), changed: lifecycle.NewSignal()}
 	t.Reset()
 	t.Reload(cfg.Reloadable)
 	t.Retain(cfg.Reserved)
@@ -256,10 +257,7 @@ func (t *Transactions) Reload(r Reloadable) {
 		return // a change of other keys does not put a round off
 	}
 	t.live.Store(&r)
-	select {
-	case t.changed <- struct{}{}:
-	default:
-	}
+	t.changed.Raise()
 }
 
 // Run writes op records and checks undecided messages until ctx ends. Load comes first.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // Member is one node of one of the lists of Membership.
@@ -70,10 +72,7 @@ func (n *Node) lagging(ctx context.Context, servers []raft.Server, answers map[s
 	if len(behind) == 0 {
 		return nil
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(lagGrace):
-	}
+	lifecycle.Sleep(ctx, lagGrace)
 	answers = n.probe(ctx, behind)
 	for id := range behind {
 		if !answers[id].holds(commit) {
@@ -200,10 +199,8 @@ func (n *Node) initialise(ctx context.Context, r *raft.Raft, state uint64) error
 			n.logger.Info("bootstrap is waiting for every configured peer to confirm that it has no Raft state", about...)
 			said = text
 		}
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, initialiseEvery) {
 			return nil
-		case <-time.After(initialiseEvery):
 		}
 	}
 }

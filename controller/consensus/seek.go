@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 )
 
@@ -20,10 +20,8 @@ func (n *Node) seek(ctx context.Context, r *raft.Raft) error {
 	quorum := ratelog.Absence(n.logger, "no Raft quorum: a majority of Controllers is unreachable. If their addresses changed or they are permanently lost, "+
 		"see quorate cluster controllers recover --help", "the Controllers have a Raft quorum again")
 	for {
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, seekEvery*n.cfg.Election) {
 			return nil
-		case <-time.After(seekEvery * n.cfg.Election):
 		}
 		var err error
 		if _, leader := r.LeaderWithID(); leader == "" {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -30,9 +31,9 @@ func (r *ChangeError) Error() string { return r.Text }
 // change is taken as a whole or not at all, and kept in the configuration file. Safe for concurrent use.
 type Live[R any] struct {
 	current        atomic.Pointer[R]
-	whole          any           // its R is that of the start
-	turn           chan struct{} // updates take turns
-	file           string        // "": a change lasts until the next start
+	whole          any                    // its R is that of the start
+	turn           lifecycle.ContextMutex // updates take turns
+	file           string                 // "": a change lasts until the next start
 	allowed, fixed map[string]bool
 	blackList      []string
 }
@@ -50,7 +51,7 @@ func CheckBlackList(values Values, blackList []string) error {
 // NewLive begins with start. whole is a pointer to the configuration that R is part of and stays as it is, unused are keys
 // that are known and have no effect, file is where changes are kept, blackList is the value of configBlackList.
 func NewLive[R any](start R, whole any, unused map[string]string, file string, blackList []string) *Live[R] {
-	l := &Live[R]{whole: whole, turn: make(chan struct{}, 1), file: file, allowed: keysOf(new(R)), fixed: keysOf(whole), blackList: blackList}
+	l := &Live[R]{whole: whole, turn: lifecycle.NewContextMutex(), file: file, allowed: keysOf(new(R)), fixed: keysOf(whole), blackList: blackList}
 	for key := range unused {
 		l.fixed[key] = true
 	}
@@ -87,12 +88,10 @@ func (l *Live[R]) Update(ctx context.Context, fsys vfs.FS, text []byte) (R, erro
 	if err != nil {
 		return none, &ChangeError{Text: err.Error()}
 	}
-	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
-	case <-ctx.Done():
+	if l.turn.Lock(ctx) != nil {
 		return none, ctx.Err()
 	}
+	defer l.turn.Unlock()
 	if err := l.judge(values); err != nil {
 		return none, err
 	}
@@ -112,7 +111,7 @@ func (l *Live[R]) Update(ctx context.Context, fsys vfs.FS, text []byte) (R, erro
 // Save writes keys outside of R to a file, in turn with updates, which may write the same one.
 func (l *Live[R]) Save(file string, changed map[string]string) error {
 	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
+	defer l.turn.Unlock()
 	return Save(file, changed)
 }
 

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
 )
 
@@ -126,7 +127,7 @@ type child struct {
 	cmd   *exec.Cmd
 	in    io.WriteCloser
 	addr  string
-	done  chan struct{} // a word was obeyed
+	done  lifecycle.Signal // a word was obeyed
 	ended chan struct{}
 	said  tail // on its standard error
 }
@@ -163,7 +164,7 @@ func start(ctx context.Context, spec childSpec) (*child, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
 	}
-	c := &child{spec: spec, cmd: exec.Command(self, ChildCommand...), done: make(chan struct{}, 1), ended: make(chan struct{})} //nolint:noctx // it ends with its input
+	c := &child{spec: spec, cmd: exec.Command(self, ChildCommand...), done: lifecycle.NewSignal(), ended: make(chan struct{})} //nolint:noctx // it ends with its input
 	c.cmd.Stderr = &c.said
 	if c.in, err = c.cmd.StdinPipe(); err != nil {
 		return nil, err
@@ -181,10 +182,7 @@ func start(ctx context.Context, spec childSpec) (*child, error) {
 			if addr, ok := strings.CutPrefix(lines.Text(), wordUp); ok {
 				up <- addr
 			} else if lines.Text() == wordDone {
-				select {
-				case c.done <- struct{}{}:
-				default: // nobody waited for the last one
-				}
+				c.done.Raise()
 			}
 		}
 		_ = c.cmd.Wait() // how it ended is the drill's doing, or said on its standard error

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -281,10 +282,8 @@ func watch(ctx context.Context, g *group, span time.Duration, l *ledger, note fu
 			acked, failed, _ := l.totals()
 			note(fmt.Sprintf("  %6d acknowledged, %d failed; %s", acked, failed, progress(s)))
 		}
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, 20*time.Millisecond) {
 			return context.Cause(ctx)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -234,10 +235,8 @@ func poll(ctx context.Context, what string, is func() (bool, error)) error {
 		if time.Now().After(deadline) {
 			return errors.Join(fmt.Errorf("timeout after %s waiting until %s", awaitTimeout, what), err)
 		}
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, 50*time.Millisecond) {
 			return context.Cause(ctx)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -109,10 +110,7 @@ func (l *ledger) send(ctx context.Context, g *group) error {
 				case ctx.Err() == nil:
 					l.fail()
 				}
-				select {
-				case <-ctx.Done():
-				case <-time.After(2 * time.Millisecond): // a rehearsal is no load test
-				}
+				lifecycle.Sleep(ctx, 2*time.Millisecond) // a rehearsal is no load test
 			}
 		})
 	}

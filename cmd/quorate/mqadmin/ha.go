@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 func haCommands() []command {
@@ -43,10 +45,8 @@ func (c *call) repeat(ctx context.Context, look func() error) error {
 		if err := look(); err != nil || text == "" {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, time.Duration(seconds)*time.Second) {
 			return context.Cause(ctx)
-		case <-time.After(time.Duration(seconds) * time.Second):
 		}
 	}
 }

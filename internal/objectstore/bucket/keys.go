@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // roleTimeout bounds each request for a role's credentials, so that a host without a role gets an error that says so.
@@ -22,7 +24,7 @@ type keys struct {
 
 	role   credentials.Provider // nil with static keys
 	client *http.Client
-	turn   chan struct{} // held while role is used
+	turn   lifecycle.ContextMutex // held while role is used
 }
 
 func newKeys(c Config, transport http.RoundTripper) *keys {
@@ -39,7 +41,7 @@ func newKeys(c Config, transport http.RoundTripper) *keys {
 }
 
 func roleKeys(role credentials.Provider, transport http.RoundTripper) *keys {
-	k := &keys{role: role, client: &http.Client{Transport: transport, Timeout: roleTimeout}, turn: make(chan struct{}, 1)}
+	k := &keys{role: role, client: &http.Client{Transport: transport, Timeout: roleTimeout}, turn: lifecycle.NewContextMutex()}
 	k.current.Store(&credentials.Value{})
 	return k
 }
@@ -49,12 +51,10 @@ func (k *keys) refresh(ctx context.Context) error {
 	if k.role == nil {
 		return nil
 	}
-	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
-	case <-ctx.Done():
+	if k.turn.Lock(ctx) != nil {
 		return noCredentials(ctx.Err())
 	}
+	defer k.turn.Unlock()
 	old := k.current.Load()
 	if old.AccessKeyID != "" && !k.role.IsExpired() {
 		return nil

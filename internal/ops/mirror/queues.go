@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/mirrored"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -27,7 +28,7 @@ type queues struct {
 	to   *group
 
 	copying, polling chan struct{}
-	changed          chan struct{} // wakes await
+	changed          lifecycle.Signal // wakes await
 	workers          sync.WaitGroup
 
 	mu  sync.Mutex
@@ -51,7 +52,7 @@ type queue struct {
 func newQueues(from *source, to *group) *queues {
 	return &queues{
 		from: from, to: to, all: map[queueKey]*queue{},
-		copying: make(chan struct{}, copiesAtOnce), polling: make(chan struct{}, pollsAtOnce), changed: make(chan struct{}, 1),
+		copying: make(chan struct{}, copiesAtOnce), polling: make(chan struct{}, pollsAtOnce), changed: lifecycle.NewSignal(),
 	}
 }
 
@@ -201,10 +202,7 @@ func (qs *queues) edit(change func()) {
 	qs.mu.Lock()
 	change()
 	qs.mu.Unlock()
-	select {
-	case qs.changed <- struct{}{}:
-	default:
-	}
+	qs.changed.Raise()
 }
 
 func (q *queue) reached(b protocol.TopicOffset) bool {

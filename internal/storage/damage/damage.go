@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // SpotsMax bounds the list. A place that does not fit is noted again by the next read that meets it.
@@ -39,7 +41,7 @@ type Entry struct {
 
 // List is safe for concurrent use.
 type List struct {
-	noted    chan struct{}
+	noted    lifecycle.Signal
 	repaired atomic.Bool // a repair reads the list
 
 	mu      sync.Mutex
@@ -47,7 +49,7 @@ type List struct {
 }
 
 // NewList returns an empty list.
-func NewList() *List { return &List{noted: make(chan struct{}, 1)} }
+func NewList() *List { return &List{noted: lifecycle.NewSignal()} }
 
 // Note adds a spot, and reports whether it is new to the list. It never blocks.
 func (l *List) Note(spot Spot, cause error) (added bool) {
@@ -67,10 +69,7 @@ func (l *List) Note(spot Spot, cause error) (added bool) {
 
 // Wake makes Noted receive a value. It never blocks.
 func (l *List) Wake() {
-	select {
-	case l.noted <- struct{}{}:
-	default:
-	}
+	l.noted.Raise()
 }
 
 // Noted receives a value after a spot was added. It has one receiver, the repair.

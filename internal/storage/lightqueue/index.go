@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"weak"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/storage/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
@@ -48,8 +49,8 @@ type Index struct {
 	cfg   Config
 	table *sorted.Table
 
-	damaged    chan struct{} // a read has found corruption
-	refreshing sync.Mutex    // held by the one scan for the oldest mention
+	damaged    lifecycle.Signal // a read has found corruption
+	refreshing sync.Mutex       // held by the one scan for the oldest mention
 
 	// mu is held across the append of a record that concerns the index, and across lookups in its files.
 	mu       sync.Mutex
@@ -100,7 +101,7 @@ func Open(cfg Config) (*Index, error) {
 	if err != nil {
 		cfg.Logger.Warn("LMQ index is damaged; rebuilding it from the CommitLog", "error", err)
 	}
-	x := &Index{cfg: cfg, table: table, damaged: make(chan struct{}, 1), arrived: map[string]weak.Pointer[watermark.Watermark]{}}
+	x := &Index{cfg: cfg, table: table, damaged: lifecycle.NewSignal(), arrived: map[string]weak.Pointer[watermark.Watermark]{}}
 	x.resume(table.Stats().Mark)
 	return x, nil
 }
@@ -123,10 +124,7 @@ func (x *Index) Damaged() <-chan struct{} { return x.damaged }
 
 func (x *Index) noted(err error) error {
 	if err != nil && errors.Is(err, ErrCorrupt) {
-		select {
-		case x.damaged <- struct{}{}:
-		default:
-		}
+		x.damaged.Raise()
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 )
@@ -37,13 +38,13 @@ type watch struct {
 
 // waiter is one receive's place in the watches of its replica groups.
 type waiter struct {
-	wake    chan struct{}
+	wake    lifecycle.Signal
 	watches []*watch
 	places  []*list.Element
 }
 
 func (a *arrivals) join(key watchKey, brokers []string) *waiter {
-	me := &waiter{wake: make(chan struct{}, 1)}
+	me := &waiter{wake: lifecycle.NewSignal()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, key.broker = range brokers {
@@ -73,10 +74,7 @@ func (a *arrivals) wakeNext(w *watch) {
 	case w.waiters.Len() == 0:
 		delete(a.watches, w.key)
 	default:
-		select {
-		case w.waiters.Front().Value.(*waiter).wake <- struct{}{}:
-		default:
-		}
+		w.waiters.Front().Value.(*waiter).wake.Raise()
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/proxy/internal/forward"
 	"github.com/quorate/quorate/proxy/internal/routes"
 )
@@ -28,7 +29,7 @@ var (
 // telemetry is the sending side of a Telemetry stream.
 type telemetry struct {
 	forwarder *forward.Forwarder // is charged for the outbox
-	ready     chan struct{}
+	ready     lifecycle.Signal
 	done      chan struct{}
 	replies   sync.Map // nonce → chan *pb.TelemetryCommand
 
@@ -42,7 +43,7 @@ type telemetry struct {
 func (s *Service) Telemetry(stream pb.MessagingService_TelemetryServer) error {
 	ctx := stream.Context()
 	result := s.serve(ctx, subject{}, func(c *call) error {
-		t := &telemetry{forwarder: s.deps.Forwarder, ready: make(chan struct{}, 1), done: make(chan struct{})}
+		t := &telemetry{forwarder: s.deps.Forwarder, ready: lifecycle.NewSignal(), done: make(chan struct{})}
 		defer c.closeTelemetry(t)
 		return c.runTelemetry(ctx, t, stream)
 	})
@@ -157,10 +158,7 @@ func (t *telemetry) post(cmd *pb.TelemetryCommand) error {
 		return forward.ErrBusy
 	}
 	t.outbox, t.bytes = append(t.outbox, cmd), t.bytes+bytes
-	select {
-	case t.ready <- struct{}{}:
-	default:
-	}
+	t.ready.Raise()
 	return nil
 }
 

@@ -18,7 +18,7 @@ const refreshPause = 2 * time.Second
 // starts has the first archived offset of each queue, so that QueueBounds needs no I/O.
 type starts struct {
 	byTopic atomic.Pointer[map[string]topicStart]
-	due     chan struct{}
+	due     lifecycle.Signal
 }
 
 type topicStart struct {
@@ -35,10 +35,7 @@ func (s *starts) of(topic string) (start topicStart, known bool) {
 }
 
 func (s *starts) refreshSoon() {
-	select {
-	case s.due <- struct{}{}:
-	default:
-	}
+	s.due.Raise()
 }
 
 // first returns a queue's first offset, or a lower one. local is that in the local store.

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
@@ -69,7 +70,7 @@ func Local(local *store.Store) *Store { return &Store{Store: local} }
 func New(local *store.Store, source Source, objects bucket.Bucket, cacheBytes int64, limits store.ReadConfig, logger *slog.Logger) *Store {
 	s := &Store{Store: local, source: source, bucket: objects, logger: logger, fetcher: newFetcher(logger)}
 	s.cache = newCache(cacheBytes / 2) // the garbage collector lets the heap grow to twice what is live
-	s.starts.due = make(chan struct{}, 1)
+	s.starts.due = lifecycle.NewSignal()
 	s.Reload(limits)
 	return s
 }

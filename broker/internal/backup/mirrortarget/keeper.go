@@ -106,13 +106,13 @@ type Keeper struct {
 
 	mu      lifecycle.SlowMutex // held from reading a record to applying it, and across a truncation
 	state   atomic.Pointer[state]
-	changed chan struct{} // wakes Run
-	unread  atomic.Bool   // the last record has waited for its repair since the start, so the state is unknown
+	changed lifecycle.Signal // wakes Run
+	unread  atomic.Bool      // the last record has waited for its repair since the start, so the state is unknown
 }
 
 // Open reads the state from the CommitLog, and closes the gate if that requires it.
 func Open(deps Deps) (*Keeper, error) {
-	k := &Keeper{Deps: deps, changed: make(chan struct{}, 1)}
+	k := &Keeper{Deps: deps, changed: lifecycle.NewSignal()}
 	k.current.Role, k.current.Name, k.pending = deps.Role, "mirror state", newPending(k)
 	k.state.Store(&state{})
 	err := k.CatchUp()
@@ -155,10 +155,7 @@ func (k *Keeper) replace(s *state) {
 	}
 	k.Gate.Hold(sendgate.Mirror, refusal)
 	k.Registrar.SetClosed(s.Closed)
-	select {
-	case k.changed <- struct{}{}:
-	default:
-	}
+	k.changed.Raise()
 }
 
 func decodeState(r *message.Record) (*state, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/deliver/timer"
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/internal/cluster/mirrored"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
@@ -36,7 +37,7 @@ var errEnough = errors.New("enough records")
 type pending struct {
 	*Keeper
 
-	turn    chan struct{} // guards the fields below
+	turn    lifecycle.ContextMutex // guards the fields below
 	next    [mirrored.FirstDelay]int64
 	sets    map[int32]*itemSet // by queue
 	recalls map[timer.Target]*item
@@ -58,7 +59,7 @@ type itemKey struct {
 }
 
 func newPending(k *Keeper) *pending {
-	p := &pending{Keeper: k, turn: make(chan struct{}, 1)}
+	p := &pending{Keeper: k, turn: lifecycle.NewContextMutex()}
 	p.reset()
 	return p
 }
@@ -85,12 +86,10 @@ func (p *pending) current(ctx context.Context, use func(*state) error) error {
 			return err
 		}
 	}
-	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := p.turn.Lock(ctx); err != nil {
+		return err
 	}
+	defer p.turn.Unlock()
 	if !s.holds() {
 		p.reset()
 		return nil

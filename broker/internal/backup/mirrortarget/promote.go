@@ -38,12 +38,10 @@ func (t *term) beginPromotion(s *state, rewindMillis int64, byCutover bool) (boo
 
 // finishPromotion can be repeated, also by the next master.
 func (t *term) finishPromotion(ctx context.Context) error {
-	select {
-	case t.promoting <- struct{}{}:
-		defer func() { <-t.promoting }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := t.promoting.Lock(ctx); err != nil {
+		return err
 	}
+	defer t.promoting.Unlock()
 	if t.state.Load().Phase != protocol.MirrorPromoting {
 		_, err := t.Await(ctx, t.Arrival())
 		return err

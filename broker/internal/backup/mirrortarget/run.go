@@ -71,9 +71,9 @@ type term struct {
 	*staged.Journal
 
 	id        int64
-	writing   sync.Mutex    // held across appends, so that a queue's end cannot change after it was checked
-	promoting chan struct{} // held during a promotion
-	written   chan struct{} // wakes Lead
+	writing   sync.Mutex             // held across appends, so that a queue's end cannot change after it was checked
+	promoting lifecycle.ContextMutex // held during a promotion
+	written   lifecycle.Signal       // wakes Lead
 }
 
 // Lead serves the mirror's requests until ctx ends.
@@ -81,7 +81,7 @@ func (k *Keeper) Lead(ctx context.Context) error {
 	if err := k.CatchUp(); err != nil {
 		return err
 	}
-	t := &term{Keeper: k, id: rand.Int64N(1<<52) + 1, promoting: make(chan struct{}, 1), written: make(chan struct{}, 1)}
+	t := &term{Keeper: k, id: rand.Int64N(1<<52) + 1, promoting: lifecycle.NewContextMutex(), written: lifecycle.NewSignal()}
 	t.Journal = staged.NewJournal(k.Store, k.Writer, &t.writing, func(int64) {})
 	k.current.Store(t)
 	defer t.End()
@@ -127,10 +127,7 @@ func (t *term) put(s state, relocation bool) error {
 	t.mu.Lock()
 	t.adopt(&s)
 	t.mu.Unlock()
-	select {
-	case t.written <- struct{}{}:
-	default:
-	}
+	t.written.Raise()
 	return nil
 }
 

@@ -195,12 +195,10 @@ var errIncomplete = errors.New("this broker has missed changes of the archive's 
 
 // commit appends the changes that plan derives from the current catalog, and returns once they are confirmed and applied.
 func (t *Tier) commit(ctx context.Context, plan func(c *backupformat.Catalog) []backupformat.Change) error {
-	select {
-	case t.committing <- struct{}{}:
-		defer func() { <-t.committing }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := t.committing.Lock(ctx); err != nil {
+		return err
 	}
+	defer t.committing.Unlock()
 	if err := t.settle(ctx, t.deps.Store.Appended().Load()); err != nil { // an abandoned commit may have records there
 		return err
 	}

@@ -52,7 +52,7 @@ type term struct {
 	leading    atomic.Bool
 	failures   [jobs]atomic.Pointer[error]
 	logs       [jobs]*ratelog.Lasting
-	wake       [jobs]chan struct{} // ends a job's pause
+	wake       [jobs]lifecycle.Signal // ends a job's pause
 	backupTime atomic.Int64
 	pieces     atomic.Int64
 	spanBytes  atomic.Int64
@@ -132,7 +132,7 @@ func (t *Tier) startAgain(old *term) *term {
 func (t *Tier) newTerm(epoch ha.MasterEpoch) *term {
 	m := &term{Tier: t, epoch: epoch, began: t.deps.Now()}
 	for job := range jobs {
-		m.wake[job] = make(chan struct{}, 1)
+		m.wake[job] = lifecycle.NewSignal()
 		m.logs[job] = ratelog.Fault(t.deps.Logger, slog.LevelError, "tiered storage failed; retrying", "tiered storage works again")
 	}
 	return m
@@ -140,10 +140,7 @@ func (t *Tier) newTerm(epoch ha.MasterEpoch) *term {
 
 // soon ends a job's pause.
 func (m *term) soon(job int) {
-	select {
-	case m.wake[job] <- struct{}{}:
-	default:
-	}
+	m.wake[job].Raise()
 }
 
 // termOf keeps the term of an epoch whose tasks start again, because a writer's serial numbers must only rise.

@@ -92,7 +92,7 @@ type Tier struct {
 	saved    *backupformat.Catalog // guarded by applying
 	fileSize atomic.Int64          // of the snapshot
 
-	committing chan struct{} // held from the planning of changes until they are applied
+	committing lifecycle.ContextMutex // held from the planning of changes until they are applied
 
 	full     fullReplicas
 	missing  missingFiles
@@ -107,7 +107,7 @@ var errNoURL = errors.New("the replica group has an archive, but this broker has
 
 // Open loads the catalog. It does not contact the bucket.
 func Open(cfg Config, live Reloadable, deps Deps) (*Tier, error) {
-	t := &Tier{cfg: cfg, deps: deps, bucket: &meter{}, committing: make(chan struct{}, 1)}
+	t := &Tier{cfg: cfg, deps: deps, bucket: &meter{}, committing: lifecycle.NewContextMutex()}
 	t.Copier = t.newCopier()
 	t.live.Store(&live)
 	if cfg.On() {

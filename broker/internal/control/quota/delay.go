@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -48,7 +49,7 @@ type delayQueue struct {
 	mu      sync.Mutex
 	waiting delays
 	stopped bool
-	wake    chan struct{} // capacity 1: the earliest due time has changed
+	wake    lifecycle.Signal // the earliest due time has changed
 }
 
 // Delay resumes r when the debt of s is paid. It returns false if the caller should respond now.
@@ -66,10 +67,7 @@ func (t *Table) Delay(s *Send, r Response) bool {
 	d := &delay{response: r, limit: s.cause, since: now, due: s.due}
 	d.limit.usage.delayed.Add(1)
 	if heap.Push(&q.waiting, d); q.waiting[0] == d {
-		select {
-		case q.wake <- struct{}{}:
-		default:
-		}
+		q.wake.Raise()
 	}
 	return true
 }

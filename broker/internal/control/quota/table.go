@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -95,7 +96,7 @@ type usage struct{ delayedNanos, delayed, refused atomic.Int64 }
 // Open reads config/quotas.json, which may be missing.
 func Open(cfg Config, files Files) (*Table, error) {
 	t := &Table{files: files, started: time.Now()}
-	t.delayed.wake = make(chan struct{}, 1)
+	t.delayed.wake = lifecycle.NewSignal()
 	t.Reload(cfg)
 	var quotas map[string]protocol.Quota
 	content, err := files.ReadConfigFile(fileName)

@@ -103,10 +103,10 @@ func (k *Keeper) claim(ctx context.Context, call remoting.Call[protocol.ClaimReq
 	if call.Header.Action == operation.ActionRenew { // without the turn, which a change may hold for seconds
 		return &remoting.Reply{}, k.renew(o.ID)
 	}
-	if err := k.acquire(ctx); err != nil {
+	if err := k.turn.Lock(ctx); err != nil {
 		return nil, err
 	}
-	defer k.release()
+	defer k.turn.Unlock()
 	if err := k.changeClaim(ctx, call.Header.Action, o); err != nil {
 		return nil, err
 	}

@@ -66,10 +66,10 @@ func (k *Keeper) change(ctx context.Context, call remoting.Call[protocol.ChangeS
 		}
 		return paging.Reply(k.status(), nil)
 	}
-	if err := k.acquire(ctx); err != nil {
+	if err := k.turn.Lock(ctx); err != nil {
 		return nil, err
 	}
-	defer k.release()
+	defer k.turn.Unlock()
 	next, err := k.admit(ctx, &c)
 	if err != nil {
 		return nil, err

@@ -33,6 +33,7 @@ import (
 	"github.com/quorate/quorate/broker/transaction"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -72,11 +73,11 @@ type Keeper struct {
 	Deps
 
 	gate       *sendgate.Gate
-	turn       chan struct{}                         // held while the state changes; a channel, since that writes a file
+	turn       lifecycle.ContextMutex                // held while the state changes and its file is written
 	state      atomic.Pointer[protocol.ScalingState] // immutable
 	replicated atomic.Pointer[protocol.ScalingState] // the last state that the replicas confirmed in this term
 	leading    atomic.Bool                           // Lead runs
-	wake       chan struct{}                         // capacity 1: the state has changed
+	wake       lifecycle.Signal                      // the state has changed
 	clocks     map[string]*clock                     // of the pauses, by topic; guarded by turn
 	tenure     tenure
 	peerWaits  atomic.Pointer[[]protocol.ScalingWait]
@@ -84,7 +85,7 @@ type Keeper struct {
 
 // Open reads config/scaling.json, which exists from the first change on, and applies it to gate and the registrar.
 func Open(deps Deps, gate *sendgate.Gate) (*Keeper, error) {
-	k := &Keeper{Deps: deps, gate: gate, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1), clocks: map[string]*clock{}}
+	k := &Keeper{Deps: deps, gate: gate, turn: lifecycle.NewContextMutex(), wake: lifecycle.NewSignal(), clocks: map[string]*clock{}}
 	var s protocol.ScalingState
 	content, err := deps.Store.ReadConfigFile(fileName)
 	if err == nil {
@@ -108,7 +109,7 @@ func (k *Keeper) Adopt(content []byte) (leftOut map[string]error, err error) {
 		return nil, fmt.Errorf("parse the master's scaling state: %w", err)
 	}
 	k.turn <- struct{}{}
-	defer k.release()
+	defer k.turn.Unlock()
 	return nil, k.commit(&status.State)
 }
 
@@ -128,17 +129,6 @@ func (k *Keeper) Runtime(table map[string]string) {
 		}
 	}
 }
-
-func (k *Keeper) acquire(ctx context.Context) error {
-	select {
-	case k.turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (k *Keeper) release() { <-k.turn }
 
 // commit persists a state before it takes effect. It requires the turn, and keeps next.
 func (k *Keeper) commit(next *protocol.ScalingState) error {
@@ -171,10 +161,7 @@ func (k *Keeper) publish(s *protocol.ScalingState) {
 	k.state.Store(s)
 	k.gate.Set(k.Broker, s)
 	k.Registrar.Restrict(s.Mode != protocol.ScalingOpen, s.Mode == protocol.ScalingRetired)
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
+	k.wake.Raise()
 }
 
 // replicate requires the turn.

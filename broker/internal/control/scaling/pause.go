@@ -40,7 +40,7 @@ func (k *Keeper) Lead(ctx context.Context) error {
 	k.tenure.start(operation.Holder(k.state.Load()).ID)
 	k.replicated.Store(nil)
 	k.peerWaits.Store(nil)
-	k.release()
+	k.turn.Unlock()
 	k.leading.Store(true)
 	defer k.leading.Store(false)
 	defer k.replicated.Store(nil)
@@ -67,10 +67,10 @@ func (k *Keeper) Lead(ctx context.Context) error {
 
 // advance counts the pauses down, and marks those as Ready whose consumers have caught up.
 func (k *Keeper) advance(ctx context.Context) error {
-	if err := k.acquire(ctx); err != nil {
+	if err := k.turn.Lock(ctx); err != nil {
 		return err
 	}
-	defer k.release()
+	defer k.turn.Unlock()
 	next, now := clone(k.state.Load()), time.Now()
 	registered, _ := k.Registrar.Registered()
 	online := k.subscribers()
@@ -132,10 +132,10 @@ func (k *Keeper) resume(ctx context.Context) error {
 		}
 	}
 	k.peerWaits.Store(&waits)
-	if err := k.acquire(ctx); err != nil {
+	if err := k.turn.Lock(ctx); err != nil {
 		return err
 	}
-	defer k.release()
+	defer k.turn.Unlock()
 	if k.state.Load() != s || len(next.Pauses) == len(s.Pauses) { // the responses may predate a new pause
 		return nil
 	}

@@ -94,12 +94,10 @@ func (t *Table) rewrite(ctx context.Context) error {
 }
 
 func (t *Table) write(ctx context.Context, name string, edit Edit) (result write.Result, err error) {
-	select {
-	case t.changing <- struct{}{}:
-		defer func() { <-t.changing }()
-	case <-ctx.Done():
-		return result, context.Cause(ctx)
+	if err := t.changing.Lock(ctx); err != nil {
+		return result, err
 	}
+	defer t.changing.Unlock()
 	body, err := t.prepare(name, edit)
 	if err == nil {
 		err = t.deps.Supported()

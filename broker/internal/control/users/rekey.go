@@ -32,9 +32,6 @@ func (t *Table) rekey() error {
 		}
 		t.entries[name] = e
 	}
-	select {
-	case t.rekeyed <- struct{}{}:
-	default:
-	}
+	t.rekeyed.Raise()
 	return nil
 }

@@ -21,12 +21,9 @@ const (
 
 // Run applies records as they arrive and writes the snapshot, until ctx ends.
 func (t *Table) Run(ctx context.Context) error {
-	arrived := make(chan struct{}, 1)
+	arrived := lifecycle.NewSignal()
 	defer t.deps.Store.QueueArrived(Topic, 0).Subscribe(func(int64) {
-		select {
-		case arrived <- struct{}{}:
-		default:
-		}
+		arrived.Raise()
 	})()
 	tick := lifecycle.NewPollTicker(savePeriod)
 	defer tick.Stop()

@@ -63,8 +63,8 @@ type entry struct {
 type Table struct {
 	deps     Deps
 	view     atomic.Pointer[map[string]*acl.User]
-	changing chan struct{} // held from reading a user to applying its record
-	rekeyed  chan struct{} // signals that the encryption keys have changed
+	changing lifecycle.ContextMutex // held from reading a user to applying its record
+	rekeyed  lifecycle.Signal       // signals that the encryption keys have changed
 
 	mu          lifecycle.SlowMutex // held across disk I/O; Lookup does not take it
 	keyring     *keyring
@@ -80,8 +80,8 @@ type Table struct {
 
 // Open loads the snapshot and applies the records after it.
 func Open(deps Deps) (t *Table, err error) {
-	t = &Table{deps: deps, changing: make(chan struct{}, 1), entries: map[string]*entry{}, unpublished: true}
-	t.rekeyed = make(chan struct{}, 1)
+	t = &Table{deps: deps, changing: lifecycle.NewContextMutex(), entries: map[string]*entry{}, unpublished: true}
+	t.rekeyed = lifecycle.NewSignal()
 	if t.keyring, err = openKeyring(deps.Files, deps.Logger, path.Join(deps.Dir, keysName), deps.Keys); err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func (e *Engine) Release(ctx context.Context, end int64, forced bool) error {
 	t := e.current.Load()
 	if t != nil {
 		watermark.Raise(&t.copyEnd, end)
-		signal(t.copyDue)
+		t.copyDue.Raise()
 		for waited := time.Duration(0); e.index.Oldest() < end && waited < releaseWait && lifecycle.Sleep(ctx, releasePoll); {
 			waited += releasePoll
 		}
@@ -78,13 +78,6 @@ func (e *Engine) Reservation() (store.Reservation, error) {
 	stats := e.index.Stats()
 	copies := min(stats.Entries*copyBytes, e.Store.FileSize())
 	return store.Reservation{LogBytes: copies, Records: (copies + recordBytes - 1) / recordBytes, FileBytes: copies + int64(stats.UnsavedBytes)}, nil
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // runScans does the background work that walks the index.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/internal/state/staged"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/message"
 )
@@ -19,8 +20,8 @@ type term struct {
 
 	begin   int64 // the end of the CommitLog when the term began
 	roster  roster
-	loaded  int64         // the index's Cuts when the roster last took its subscriptions
-	copyDue chan struct{} // retention waits for the entries before copyEnd
+	loaded  int64            // the index's Cuts when the roster last took its subscriptions
+	copyDue lifecycle.Signal // retention waits for the entries before copyEnd
 	copyEnd atomic.Int64
 
 	// writing is held from reading a position or a subscription to appending its change. It is taken before roster.mu.
@@ -28,7 +29,7 @@ type term struct {
 }
 
 func newTerm(e *Engine) *term {
-	t := &term{Engine: e, roster: newRoster(), copyDue: make(chan struct{}, 1)}
+	t := &term{Engine: e, roster: newRoster(), copyDue: lifecycle.NewSignal()}
 	t.Journal = staged.NewJournal(e.Store, e.Writer, &t.writing, func(int64) {})
 	t.begin = t.LogEnd()
 	return t

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -27,12 +28,12 @@ type Watermarks interface {
 type handlers struct {
 	*Lot
 	marks Watermarks
-	turn  chan struct{} // one resend at a time, so that a repeated request sees the result of the first
+	turn  lifecycle.ContextMutex // one resend at a time, so that a repeated request sees the result of the first
 }
 
 // Routes serves the requests that list and resend parked messages.
 func (l *Lot) Routes(marks Watermarks) []remoting.Route {
-	h := &handlers{Lot: l, marks: marks, turn: make(chan struct{}, 1)}
+	h := &handlers{Lot: l, marks: marks, turn: lifecycle.NewContextMutex()}
 	return []remoting.Route{remoting.Handle(remoting.Admin, h.list), remoting.Handle(remoting.Admin, h.resend)}
 }
 
@@ -52,12 +53,10 @@ func (h *handlers) list(_ context.Context, call remoting.Call[protocol.ListParke
 func (h *handlers) resend(ctx context.Context, call remoting.Call[protocol.ResendParkedRequest]) (*remoting.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, resendTimeout)
 	defer cancel()
-	select {
-	case h.turn <- struct{}{}:
-		defer func() { <-h.turn }()
-	case <-ctx.Done():
+	if h.turn.Lock(ctx) != nil {
 		return nil, protocol.Errorf(protocol.SystemBusy, "another resend is in progress; retry later")
 	}
+	defer h.turn.Unlock()
 	if err := h.sync(ctx); err != nil {
 		return nil, err
 	}

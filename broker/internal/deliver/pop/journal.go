@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/broker/internal/state/staged"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/message"
 )
 
@@ -20,7 +21,7 @@ type state struct {
 	offsetWrong  bool // the revive group's offset hides checkpoints until the next snapshot replaces it; guarded by mu
 	polls        polls
 	publisher    publisher
-	sooner       chan struct{} // a checkpoint is due before wakeAt
+	sooner       lifecycle.Signal // a checkpoint is due before wakeAt
 
 	mu sync.Mutex // held from an append to its apply, so that journal and table have the same order
 	table
@@ -51,7 +52,7 @@ func (s *state) commit(r *record) error {
 		s.publisher.enqueue(s.queues[r.queueKey], s.LogEnd())
 	}
 	if len(r.Deltas) > 0 && r.PopTime+r.Invisible < s.wakeAt {
-		signal(s.sooner)
+		s.sooner.Raise()
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -82,7 +83,7 @@ func replayQueues(ctx context.Context, base *shared, revive reviveQueues) (*stat
 func replayAfter(ctx context.Context, base *shared, revive reviveQueues, afterOffset bool) (*state, *replayed, error) {
 	s := &state{
 		shared: base, reviveTopic: revive.topic, loadedAt: nowMillis(), snapshotAt: nowMillis(), table: newTable(),
-		sooner: make(chan struct{}, 1), counts: map[subscription]*Counts{},
+		sooner: lifecycle.NewSignal(), counts: map[subscription]*Counts{},
 		publisher: publisher{offsets: base.Offsets}, polls: polls{store: base.Store, watches: map[subscription]*watch{}},
 	}
 	s.Journal = staged.NewJournal(base.Store, base.Writer, &s.mu, s.publisher.publish)

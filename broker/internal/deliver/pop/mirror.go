@@ -31,7 +31,7 @@ func (e *Engine) RetryInflight(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer signal(s.sooner)
+	defer s.sooner.Raise()
 	return s.Locked(func() error {
 		now := nowMillis()
 		for _, c := range s.expiry {

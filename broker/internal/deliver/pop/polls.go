@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/state/staged"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
@@ -39,7 +40,7 @@ type polls struct {
 }
 
 type watch struct {
-	lines    map[pollKind][]chan struct{}
+	lines    map[pollKind][]lifecycle.Signal
 	arrivals map[queueKey]arrival
 }
 
@@ -66,7 +67,7 @@ func (s *state) poll(ctx context.Context, slot holder, r *request, received time
 		return err
 	}
 	deadline := received.Add(time.Duration(min(pollMillis, pollMax.Milliseconds())) * time.Millisecond)
-	wake := make(chan struct{}, 1)
+	wake := lifecycle.NewSignal()
 	if err := s.polls.join(r, wake, s.config.Load()); err != nil {
 		return err
 	}
@@ -102,7 +103,7 @@ func awaitArchive(ctx context.Context, slot holder, err error, read func() error
 	return archive.Retry(ctx, err, read)
 }
 
-func (p *polls) join(r *request, wake chan struct{}, cfg *Config) error {
+func (p *polls) join(r *request, wake lifecycle.Signal, cfg *Config) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.watches == nil {
@@ -110,7 +111,7 @@ func (p *polls) join(r *request, wake chan struct{}, cfg *Config) error {
 	}
 	w := p.watches[r.subscription]
 	if w == nil {
-		w = &watch{lines: map[pollKind][]chan struct{}{}, arrivals: map[queueKey]arrival{}}
+		w = &watch{lines: map[pollKind][]lifecycle.Signal{}, arrivals: map[queueKey]arrival{}}
 		p.watches[r.subscription] = w
 	}
 	if p.count >= cfg.PollsMax || len(w.lines[r.pollKind]) >= cfg.PollsPerKeyMax {
@@ -121,7 +122,7 @@ func (p *polls) join(r *request, wake chan struct{}, cfg *Config) error {
 	return nil
 }
 
-func (p *polls) leave(r *request, wake chan struct{}) {
+func (p *polls) leave(r *request, wake lifecycle.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.count--
@@ -136,7 +137,7 @@ func (p *polls) leave(r *request, wake chan struct{}) {
 	}
 	i := slices.Index(line, wake)
 	if i == 0 {
-		signal(line[1])
+		line[1].Raise()
 	}
 	w.lines[r.pollKind] = slices.Delete(line, i, i+1)
 }
@@ -164,7 +165,7 @@ func (p *polls) wake(sub subscription, key queueKey) {
 	if w := p.watches[sub]; w != nil {
 		for kind, line := range w.lines {
 			if kind.queueID < 0 || kind.queueID == key.ID || key.Topic != sub.topic {
-				signal(line[0])
+				line[0].Raise()
 			}
 		}
 	}
@@ -178,7 +179,7 @@ func (p *polls) sweep() {
 	defer p.mu.Unlock()
 	for sub, w := range p.watches {
 		for _, line := range w.lines {
-			signal(line[0])
+			line[0].Raise()
 		}
 		if len(w.lines) == 0 {
 			w.release()
@@ -202,7 +203,7 @@ func (w *watch) release() {
 	}
 	for _, line := range w.lines {
 		for _, wake := range line {
-			signal(wake)
+			wake.Raise()
 		}
 	}
 }

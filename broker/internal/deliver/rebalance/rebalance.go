@@ -35,7 +35,7 @@ type Scheduler struct {
 	groups  Groups
 	enabled func(group string) bool
 	logger  *slog.Logger
-	added   chan struct{}
+	added   lifecycle.Signal
 
 	mu  sync.Mutex
 	due map[time.Time]map[recipient]bool // by the end of a step
@@ -52,7 +52,7 @@ type recipient struct {
 // New starts nothing. enabled reports whether a group's members may be notified.
 func New(groups Groups, enabled func(group string) bool, logger *slog.Logger) *Scheduler {
 	return &Scheduler{
-		groups: groups, enabled: enabled, logger: logger, added: make(chan struct{}, 1), due: map[time.Time]map[recipient]bool{}, start: time.Now(),
+		groups: groups, enabled: enabled, logger: logger, added: lifecycle.NewSignal(), due: map[time.Time]map[recipient]bool{}, start: time.Now(),
 	}
 }
 
@@ -71,10 +71,7 @@ func (s *Scheduler) add(to recipient) {
 		s.due[at] = map[recipient]bool{}
 	}
 	s.due[at][to] = true
-	select {
-	case s.added <- struct{}{}:
-	default:
-	}
+	s.added.Raise()
 }
 
 // Run sends requests until ctx ends. It does not wake up while none is scheduled.

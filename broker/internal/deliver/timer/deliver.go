@@ -79,15 +79,15 @@ func (d *deliverer) round(ctx context.Context) (more bool, err error) {
 
 func (d *deliverer) idle(ctx context.Context) error {
 	lifecycle.Sleep(ctx, tick)
-	defer d.deps.Log.QueueArrived(topic.WheelTimer, 0).Subscribe(func(int64) { d.wake.raise() })()
+	defer d.deps.Log.QueueArrived(topic.WheelTimer, 0).Subscribe(func(int64) { d.wake.Raise() })()
 	head, pending, err := d.index.Head()
 	if err != nil || d.unread || d.index.Position().Next < d.queueEnd() {
 		return err
 	}
 	if !pending {
-		d.wake.wait(ctx, savePeriod)
+		await(ctx, d.wake, savePeriod)
 	} else if left := min(head.Due-d.now(), pollPeriod.Milliseconds()); left > 0 {
-		d.wake.wait(ctx, time.Duration(left)*time.Millisecond)
+		await(ctx, d.wake, time.Duration(left)*time.Millisecond)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (t *Timers) catchUp(ctx context.Context, noMarks bool) error {
 				return err
 			}
 		} else if unsaved >= saveEntries {
-			t.save.raise()
+			t.save.Raise()
 		}
 		if done, err := t.step(logEnd, queueEnd, noMarks); done || err != nil {
 			return err

@@ -38,7 +38,7 @@ func (t *Timers) Release(ctx context.Context, end int64) error {
 
 func (t *Timers) requestRelocation(end int64) {
 	watermark.Raise(&t.relocateBefore, end)
-	t.wake.raise()
+	t.wake.Raise()
 }
 
 func (t *Timers) awaitRelocation(ctx context.Context, end int64) error {

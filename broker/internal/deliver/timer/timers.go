@@ -90,23 +90,13 @@ type Timers struct {
 	settled        atomic.Int64 // the same by the word of a master, which also covers what is not indexed here
 	needed         atomic.Int64 // no CommitLog offset below it is pending
 	relocateBefore atomic.Int64 // retention is waiting to delete the CommitLog below it
-	wake, save     signal
+	wake, save     lifecycle.Signal
 
 	census census
 }
 
-// signal wakes one goroutine.
-type signal chan struct{}
-
-func (s signal) raise() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
-// wait returns when s is raised, ctx ends or d has passed.
-func (s signal) wait(ctx context.Context, d time.Duration) {
+// await returns when s is raised, ctx ends or d has passed.
+func await(ctx context.Context, s lifecycle.Signal, d time.Duration) {
 	select {
 	case <-s:
 	case <-time.After(d):
@@ -120,7 +110,7 @@ func Open(cfg Config, deps Deps) (*Timers, error) {
 	cfg.PrecisionMillis, cfg.LogFileBytes = cmp.Or(cfg.PrecisionMillis, defaults.PrecisionMillis), cmp.Or(cfg.LogFileBytes, defaults.LogFileBytes)
 	cfg.PrecisionMillis = javakeys.TimerPrecision(cfg.PrecisionMillis)
 	index, err := dueindex.Open(deps.FS, path.Join(deps.RootDir, indexDir))
-	t := &Timers{cfg: cfg, deps: deps, index: index, reader: reader{log: deps.Log}, wake: make(signal, 1), save: make(signal, 1)}
+	t := &Timers{cfg: cfg, deps: deps, index: index, reader: reader{log: deps.Log}, wake: lifecycle.NewSignal(), save: lifecycle.NewSignal()}
 	if err == nil {
 		t.passed, _ = deps.Log.QueueBounds(topic.WheelTimer, 0) // the index does not say what an earlier run has passed
 		err = t.verify()
@@ -128,7 +118,7 @@ func Open(cfg Config, deps Deps) (*Timers, error) {
 	if errors.Is(err, dueindex.ErrCorrupt) {
 		deps.Logger.Warn("rebuilding the timer index from the CommitLog", "reason", err)
 		err = index.Reset(false)
-		t.save.raise()
+		t.save.Raise()
 	}
 	if err == nil {
 		err = t.importProgress()
@@ -169,7 +159,7 @@ func (t *Timers) Run(ctx context.Context) error {
 }
 
 func (t *Timers) runSaver(ctx context.Context) {
-	for t.save.wait(ctx, savePeriod); ctx.Err() == nil; t.save.wait(ctx, savePeriod) {
+	for await(ctx, t.save, savePeriod); ctx.Err() == nil; await(ctx, t.save, savePeriod) {
 		if err := errors.Join(t.saveIndex(ctx), t.updateNeeded()); err != nil {
 			t.failed(ctx, "cannot save the timer index; retrying", err)
 		}

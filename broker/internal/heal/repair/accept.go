@@ -35,10 +35,10 @@ func (r *Repairer) acceptLoss(ctx context.Context, call remoting.Call[protocol.A
 			return nil, protocol.Errorf(protocol.InvalidParameter, "invalid list of CommitLog ranges: %v", err)
 		}
 	}
-	if !r.lock(ctx) {
-		return nil, context.Cause(ctx)
+	if err := r.turn.Lock(ctx); err != nil {
+		return nil, err
 	}
-	defer r.unlock()
+	defer r.turn.Unlock()
 	defer r.damage.Wake() // the loop schedules the retries of what remains
 	defer r.conclude()
 	lost, err := r.survey(ctx, r.deps.Automatic || len(accepted.Ranges) > 0)

@@ -24,10 +24,7 @@ func (r *Repairer) requestRebuild(spot damage.Spot, write bool) error {
 }
 
 func (r *Repairer) wakeRebuild() {
-	select {
-	case r.rebuild <- struct{}{}:
-	default:
-	}
+	r.rebuild.Raise()
 }
 
 // rebuildQueues has a goroutine of its own, because the records of a quiet queue may be spread over the whole log. Repairs of the

@@ -64,11 +64,11 @@ type Repairer struct {
 	damage *damage.List
 	state  *stateFile
 
-	turn     chan struct{} // held during a round, across network calls; guards attempts
+	turn     lifecycle.ContextMutex // held during a round, across network calls; guards attempts
 	attempts map[damage.Spot]*attempt
 
-	rebuild  chan struct{} // wakes rebuildQueues
-	failures sync.Map      // of its latest attempt at each spot
+	rebuild  lifecycle.Signal // wakes rebuildQueues
+	failures sync.Map         // of its latest attempt at each spot
 
 	logRepairs, queueRepairs atomic.Int64
 	readErrors               atomic.Pointer[string] // see Unreadable
@@ -92,7 +92,7 @@ type Stats struct {
 func Open(deps Deps) *Repairer {
 	r := &Repairer{
 		deps: deps, damage: deps.Store.Damage(), state: openState(deps.Store, deps.Logger),
-		turn: make(chan struct{}, 1), attempts: map[damage.Spot]*attempt{}, rebuild: make(chan struct{}, 1),
+		turn: lifecycle.NewContextMutex(), attempts: map[damage.Spot]*attempt{}, rebuild: lifecycle.NewSignal(),
 	}
 	r.readErrors.Store(new(""))
 	for _, spot := range r.state.get().Damage {
@@ -125,26 +125,15 @@ func (r *Repairer) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if !r.lock(ctx) {
+		if r.turn.Lock(ctx) != nil {
 			return nil
 		}
 		r.round(ctx)
 		retry = r.nextRetry()
-		r.unlock()
+		r.turn.Unlock()
 		lifecycle.Sleep(ctx, roundPause)
 	}
 }
-
-func (r *Repairer) lock(ctx context.Context) bool {
-	select {
-	case r.turn <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (r *Repairer) unlock() { <-r.turn }
 
 // round tries every new spot, and then those whose pause has passed, unless new ones are waiting: a consumer may be.
 func (r *Repairer) round(ctx context.Context) {

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 const (
@@ -43,7 +45,7 @@ type judgement struct {
 type Clock struct {
 	own      func() time.Time
 	alone    bool
-	soon     chan struct{}
+	soon     lifecycle.Signal
 	last     atomic.Pointer[judgement]
 	compared atomic.Bool
 
@@ -54,7 +56,7 @@ type Clock struct {
 
 // New wraps the host's clock. Unless the broker can have no other members, it is in doubt until Run has asked them.
 func New(own func() time.Time, alone bool) *Clock {
-	c := &Clock{own: own, alone: alone, soon: make(chan struct{}, 1), readings: map[string]reading{}}
+	c := &Clock{own: own, alone: alone, soon: lifecycle.NewSignal(), readings: map[string]reading{}}
 	c.compared.Store(alone)
 	c.last.Store(&judgement{})
 	return c
@@ -102,10 +104,7 @@ func (c *Clock) Recheck() {
 func (c *Clock) compareSoon() {
 	c.requests++
 	c.compared.Store(false)
-	select {
-	case c.soon <- struct{}{}:
-	default:
-	}
+	c.soon.Raise()
 }
 
 // current returns the judgement for the host's time now. The last one holds while the clock has moved as little as it does

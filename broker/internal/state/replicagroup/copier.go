@@ -45,15 +45,15 @@ type Copy struct {
 type Copier struct {
 	Copy
 
-	soon     chan struct{}       // capacity 1: Run copies now
-	turn     chan struct{}       // held during a Fetch, so before any lock of the state
-	adopting lifecycle.SlowMutex // held while a response changes the state
+	soon     lifecycle.Signal       // Run copies now
+	turn     lifecycle.ContextMutex // held during a Fetch, so before any lock of the state
+	adopting lifecycle.SlowMutex    // held while a response changes the state
 	fences   atomic.Int64
 }
 
 // NewCopier starts nothing.
 func NewCopier(c Copy) *Copier {
-	return &Copier{Copy: c, soon: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	return &Copier{Copy: c, soon: lifecycle.NewSignal(), turn: lifecycle.NewContextMutex()}
 }
 
 // Run copies once per period, until ctx ends.
@@ -80,20 +80,15 @@ func (c *Copier) Run(ctx context.Context) error {
 
 // Soon makes Run copy now.
 func (c *Copier) Soon() {
-	select {
-	case c.soon <- struct{}{}:
-	default:
-	}
+	c.soon.Raise()
 }
 
 // Sync copies the state now.
 func (c *Copier) Sync(ctx context.Context) error {
-	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := c.turn.Lock(ctx); err != nil {
+		return err
 	}
+	defer c.turn.Unlock()
 	fences := c.fences.Load() // first: Master is empty by the time of a fence
 	master := c.Master()
 	if master == "" {

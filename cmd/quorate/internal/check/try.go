@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // What try sends.
@@ -73,7 +74,7 @@ type trial struct {
 	mu       sync.Mutex
 	received map[string][]*client.Received // by kind, in order of arrival
 	arrived  map[string]time.Time          // by unique key
-	news     chan struct{}
+	news     lifecycle.Signal
 }
 
 // report records the outcome of a step, and prints it unless the output is JSON.
@@ -113,7 +114,7 @@ func (t *trial) perform(ctx context.Context, a *admin.Client, to cli.Target) err
 }
 
 func (t *trial) all(ctx context.Context) error {
-	t.received, t.arrived, t.news = map[string][]*client.Received{}, map[string]time.Time{}, make(chan struct{}, 1)
+	t.received, t.arrived, t.news = map[string][]*client.Received{}, map[string]time.Time{}, lifecycle.NewSignal()
 	queues, err := t.prepare(ctx)
 	if err != nil {
 		return err
@@ -223,10 +224,7 @@ func (t *trial) collect(_ context.Context, messages []*client.Received) error {
 			t.arrived[m.UniqueKey] = time.Now()
 		}
 	}
-	select {
-	case t.news <- struct{}{}:
-	default: // somebody looks already
-	}
+	t.news.Raise()
 	return nil
 }
 

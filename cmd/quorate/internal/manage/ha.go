@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -82,10 +83,8 @@ func newHAWatch() *cobra.Command { //nolint:gocognit // flags and one loop, whos
 					if err := showHA(cmd.OutOrStdout(), r, err, cli.WantsJSON(cmd)); err != nil || once {
 						return err
 					}
-					select {
-					case <-ctx.Done():
+					if !lifecycle.Sleep(ctx, interval) {
 						return nil
-					case <-time.After(interval):
 					}
 				}
 			})
