@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/controller/consensus"
 	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/internal/testkit/synctest"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/protocol"
@@ -210,9 +211,7 @@ func (g *replicaGroup) up() (members []*member) {
 
 func (g *replicaGroup) await(what string, done func() bool) {
 	g.Helper()
-	for began := time.Now(); !done(); time.Sleep(100 * time.Millisecond) {
-		require.Less(g, time.Since(began), 2*time.Minute, "waiting until %s", what)
-	}
+	wait.For(g, wait.Condition(done, what), wait.Within(2*time.Minute), wait.Every(100*time.Millisecond))
 }
 
 // settle waits for a master whose SyncStateSet is the running members, and for its background tasks to load their state.

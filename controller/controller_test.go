@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/testkit/synctest"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -146,11 +147,7 @@ func (w *world) end(s *running) {
 
 func (w *world) eventually(within time.Duration, what string, ok func() bool) {
 	w.t.Helper()
-	for begin := time.Now(); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Since(begin) > within {
-			require.FailNow(w.t, "never true: "+what)
-		}
-	}
+	wait.For(w.t, wait.Condition(ok, what), wait.Within(within), wait.Every(5*time.Millisecond))
 }
 
 func (w *world) leader() (leader *running) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/embed"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -84,9 +85,7 @@ func (r *rig) logged(texts ...string) []string {
 // await polls on the test's goroutine, so the condition may use require.
 func (r *rig) await(what string, condition func() bool) {
 	r.Helper()
-	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
-		require.True(r, time.Now().Before(deadline), "timed out: %s", what)
-	}
+	wait.For(r, wait.Condition(condition, what), wait.Every(10*time.Millisecond))
 }
 
 func (r *rig) logger() *slog.Logger {

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/internal/testkit/lacking"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -59,11 +60,7 @@ func freePort(t testing.TB) int {
 
 func eventually(t testing.TB, fn func() error) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for err := fn(); err != nil; err = fn() {
-		require.True(t, time.Now().Before(deadline), "%v", err)
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.For(t, fn, wait.Within(patience), wait.Every(50*time.Millisecond))
 }
 
 // launch starts a program and waits until it prints ready.

@@ -7,16 +7,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/quorate/quorate/internal/testkit/wait"
 )
 
 // eventually waits until it is so. said is what a failure shows beside what.
 func eventually(t *testing.T, what string, said func() string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			require.FailNow(t, what, "%s", said())
-		}
-	}
+	wait.For(t, wait.Condition(ok, "%s\n%s", what, lazyText(said)), wait.Within(patience), wait.Every(5*time.Millisecond))
 }
 
 // await waits until n more sends were acknowledged. However long that takes, each time one more has to come.
@@ -46,3 +44,8 @@ func (l *ledger) refuses(t *testing.T, n int, why string, said func() string) {
 	})
 	require.Zero(t, acked, why)
 }
+
+// lazyText is computed only when it is printed.
+type lazyText func() string
+
+func (f lazyText) String() string { return f() }

@@ -27,6 +27,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/internal/testkit/synctest"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/remoting"
 )
 
@@ -45,8 +46,6 @@ const (
 const (
 	// patience bounds whatever is sure to happen, so that only a hang uses it up.
 	patience = time.Minute
-	// pollMax bounds the pause of Wait. Each poll costs CPU time, also on fake time.
-	pollMax = 50 * time.Millisecond
 	// logTailBytes is how much of each node's log a failed test prints.
 	logTailBytes = 6 << 10
 	// testHost is the host of the test's own clients and servers, and of every node on real sockets.
@@ -94,13 +93,7 @@ func Run(t *testing.T, mode Mode, test func(t *testing.T, rig *Cluster)) {
 // fail the test itself.
 func Wait(tb testing.TB, condition func() bool, msgAndArgs ...any) {
 	tb.Helper()
-	deadline := time.Now().Add(patience)
-	for pause := time.Millisecond; !condition(); pause = min(2*pause, pollMax) {
-		if time.Now().After(deadline) {
-			require.FailNow(tb, "condition not met within "+patience.String(), msgAndArgs...)
-		}
-		time.Sleep(pause)
-	}
+	wait.For(tb, wait.Condition(condition, msgAndArgs...))
 }
 
 // Dial connects the test to a node. It is a remoting.Dialer.

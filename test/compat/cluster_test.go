@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/testkit/lacking"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/test/javapeer"
 	"github.com/quorate/quorate/test/process"
 )
@@ -204,11 +205,5 @@ func waitRegistered(t *testing.T, nameServer, brokerName string) {
 // eventually polls until ok, for the sentence what.
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for !ok() {
-		if time.Now().After(deadline) {
-			require.FailNow(t, "never true: "+what)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.For(t, wait.Condition(ok, what), wait.Within(patience), wait.Every(50*time.Millisecond))
 }

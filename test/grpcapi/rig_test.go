@@ -27,6 +27,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy"
@@ -83,9 +84,7 @@ func start(t *testing.T, settings keys, options ...option) *stub {
 
 func (c *cluster) eventually(condition func() bool) {
 	c.Helper()
-	for end := time.Now().Add(patience); !condition(); time.Sleep(10 * time.Millisecond) {
-		require.True(c, time.Now().Before(end), "condition not met")
-	}
+	wait.For(c, wait.Condition(condition), wait.Within(patience), wait.Every(10*time.Millisecond))
 }
 
 func (c *cluster) putTopic(name string, queues int32, attributes string) {

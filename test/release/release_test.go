@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/sys/ports"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/test/process"
 )
 
@@ -98,11 +99,7 @@ func freePort(t *testing.T) int {
 // eventually polls until check passes, and reports its last error otherwise.
 func eventually(t *testing.T, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for err := check(); err != nil; err = check() {
-		require.True(t, time.Now().Before(deadline), "%v", err)
-		time.Sleep(50 * time.Millisecond)
-	}
+	wait.For(t, check, wait.Every(50*time.Millisecond))
 }
 
 // server is one process of a cluster, which can restart with another binary.

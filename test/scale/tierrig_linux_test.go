@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/bench"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/process"
@@ -84,9 +85,7 @@ func (m *measured) restart(more ...settings) {
 }
 
 func (m *measured) await(what string, done func() bool) {
-	for deadline := time.Now().Add(loadMax); !done(); time.Sleep(20 * time.Millisecond) {
-		require.True(m.b, time.Now().Before(deadline), "timed out waiting for %s", what)
-	}
+	wait.For(m.b, wait.Condition(done, what), wait.Within(loadMax), wait.Every(20*time.Millisecond))
 }
 
 func (m *measured) status() protocol.TierStatus {

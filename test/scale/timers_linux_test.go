@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/process"
@@ -35,10 +36,7 @@ func (b *timerBench) sample() process.Usage {
 }
 
 func (b *timerBench) await(done func() bool) {
-	for deadline := time.Now().Add(10 * time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
-		require.True(b, time.Now().Before(deadline))
-		b.sample()
-	}
+	wait.For(b, wait.Condition(func() bool { b.sample(); return done() }), wait.Within(10*time.Minute), wait.Every(20*time.Millisecond))
 }
 
 func (b *timerBench) send(n int64, topic string, properties func(i int64) string) {

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/javapeer"
@@ -47,7 +48,7 @@ type cluster struct {
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	require.Eventually(t, done, 3*time.Minute, 100*time.Millisecond, what)
+	wait.For(t, wait.Condition(done, what), wait.Within(3*time.Minute), wait.Every(100*time.Millisecond))
 }
 
 // startServers starts everything but a proxy.

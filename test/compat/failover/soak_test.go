@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/test/soak"
 )
 
@@ -164,11 +165,7 @@ func (r *soakRun) checkUntil(what string, sending bool, done func(*workload) boo
 
 func (r *soakRun) retry(attempt func() error) {
 	r.t.Helper()
-	deadline, err := time.Now().Add(patience), attempt()
-	for ; err != nil && time.Now().Before(deadline); err = attempt() {
-		time.Sleep(500 * time.Millisecond)
-	}
-	require.NoError(r.t, err)
+	wait.For(r.t, attempt, wait.Within(patience), wait.Every(500*time.Millisecond))
 }
 
 // readBack reads a queue's new messages. Consumers alone would miss a message that a failover loses after its delivery.

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/quorate/quorate/admin"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/test/differential/internal/answers"
 )
@@ -69,9 +70,7 @@ func (s *session) resource(name string) *pb.Resource {
 
 func (s *session) eventually(condition func() bool) {
 	s.Helper()
-	for end := time.Now().Add(patience); !condition(); time.Sleep(20 * time.Millisecond) {
-		require.True(s, time.Now().Before(end), "condition not met")
-	}
+	wait.For(s, wait.Condition(condition), wait.Within(patience), wait.Every(20*time.Millisecond))
 }
 
 func (s *session) awaitRoute(topic string) {
