@@ -94,7 +94,7 @@ func (c *Client) ProducerTable(ctx context.Context, addr string) (map[string][]p
 }
 
 // ErrForeignAddress says that a message id names an address at which no NameServer knows a broker. Nobody dials it: an id
-// comes from anywhere (CASES 173).
+// comes from anywhere.
 var ErrForeignAddress = errors.New("the address in the message id is not that of a registered broker")
 
 // announced returns the address at which a NameServer knows the broker that a message id names. A broker that is announced

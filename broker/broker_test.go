@@ -265,7 +265,7 @@ func TestTopicIsMadeChangedListedAndDeleted(t *testing.T) {
 	require.Contains(t, n.table().TopicConfigTable, "T")
 	n.must(&protocol.DeleteTopicRequest{Topic: "T"}, nil, nil)
 	n.refused(&protocol.GetTopicStatsInfoRequest{Topic: "T"}, nil, protocol.TopicNotExist)
-	// CASES 101: the name made again starts from nothing.
+	// The name made again starts from nothing.
 	n.createTopic("T", 2)
 	require.Zero(t, n.maxOffset("T"))
 	n.send("T", "again", nil)
@@ -386,7 +386,7 @@ func TestGroupIsMadeForbiddenAndDeleted(t *testing.T) {
 	require.False(t, c.ConsumeEnable)
 }
 
-// CASES 129: with automatic creation off no template is a way around it.
+// With automatic creation off no template is a way around it.
 func TestAutomaticCreationOffCannotBeBypassed(t *testing.T) {
 	cfg := config(t)
 	n := start(t, cfg)
@@ -633,7 +633,7 @@ func TestFastPortServesAllButPulls(t *testing.T) {
 	require.Equal(t, protocol.Success, protocol.ResponseCode(answer.Code))
 }
 
-// CASES 104: a message that a consumer gives back is delivered limit + 1 times in all, then it is a dead letter.
+// A message that a consumer gives back is delivered limit + 1 times in all, then it is a dead letter.
 func TestRetryLimitIsTheNumberOfRetries(t *testing.T) {
 	for _, limit := range []int32{0, 1, 2} {
 		n := start(t, config(t))
@@ -747,7 +747,7 @@ func TestABrokerWithAFullDiskIsNotWritable(t *testing.T) {
 	require.ErrorContains(t, n.b.Writable(), "append: store: not writable: disk full")
 }
 
-// CASES 106: records carry the address that clients are told, whatever the broker listens on.
+// Records carry the address that clients are told, whatever the broker listens on.
 func TestStoreHostIsTheAdvertisedAddress(t *testing.T) {
 	cfg := config(t)
 	cfg.Identity.IP1 = "10.1.2.3"

@@ -18,7 +18,7 @@ type unread struct {
 	messages     int64
 }
 
-// expiring names the groups that have not consumed what retention is about to remove: a part of the log (CASES 81).
+// expiring names the groups that have not consumed what retention is about to remove: a part of the log.
 func (b *Broker) expiring(from, to int64) {
 	var all []unread
 	for _, group := range b.offsets.AllGroups() {

@@ -22,7 +22,7 @@ const neverDue = "1h 1h 1h"
 
 const prepared = "TRAN_MSG\x01true\x02PGROUP\x01pg\x02"
 
-// RIP-32, PROTOCOL §8: without its master the replica with the lowest id is what consumers find at id 0, to read and not to
+// RIP-32: without its master the replica with the lowest id is what consumers find at id 0, to read and not to
 // write; it takes their progress, and the master takes that over before it is announced again.
 func TestTheLowestReplicaServesReadsWhileTheMasterIsAway(t *testing.T) {
 	t.Parallel()
@@ -113,7 +113,7 @@ func routeOf(g *cluster.Group, topic string) (r protocol.TopicRouteData) {
 	return r
 }
 
-// PROTOCOL §8.4: a replica is announced when it follows its master, so that nobody counts it or reads from it before; one that
+// A replica is announced when it follows its master, so that nobody counts it or reads from it before; one that
 // cannot follow is waited for, and not for ever.
 func TestAReplicaIsAnnouncedWhenItFollows(t *testing.T) {
 	t.Parallel()
@@ -127,7 +127,7 @@ func TestAReplicaIsAnnouncedWhenItFollows(t *testing.T) {
 	})
 }
 
-// PROTOCOL §8.4: a master that comes back asks a replica that does not answer again and again while the NameServers call it alive,
+// A master that comes back asks a replica that does not answer again and again while the NameServers call it alive,
 // and waits for it no longer than that.
 func TestAReplicaThatIsGoneIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
@@ -245,7 +245,7 @@ func TestAGroupDeletedAtTheMasterIsDeletedAtItsReplica(t *testing.T) {
 	})
 }
 
-// CASES 180: a replica serves a topic as soon as it serves its records, whether the periodic copy has come or not, and also
+// A replica serves a topic as soon as it serves its records, whether the periodic copy has come or not, and also
 // when its master has gone before it told.
 func TestAReplicaServesATopicWithItsRecords(t *testing.T) {
 	t.Parallel()

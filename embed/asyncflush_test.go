@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-// HA.md §11.2: where fsyncs are what counts, who sends does not wait for the timer of ASYNC_FLUSH, which here is an hour away.
+// Where fsyncs are what counts, who sends does not wait for the timer of ASYNC_FLUSH, which here is an hour away.
 func TestNobodyWaitsForTheFlushTimerWhereDisksCount(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {

@@ -46,7 +46,7 @@ func withPeersOn(rig *cluster.Cluster, disk *stallable, n int, keys map[string]s
 	return g, peers
 }
 
-// HA.md 19: a connected replica that lags is no acknowledgement, and its lag is shown.
+// A connected replica that lags is no acknowledgement, and its lag is shown.
 func TestALaggingReplicaIsNoCopyAndIsShown(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
@@ -141,7 +141,7 @@ func TestTheStreamKeepsToItsKeys(t *testing.T) {
 	})
 }
 
-// HA.md 20: with replicaAck=durable the fsync of the replica is what a send waits for, not its receipt.
+// With replicaAck=durable the fsync of the replica is what a send waits for, not its receipt.
 func TestNoSuccessBeforeTheReplicasFsync(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
@@ -169,7 +169,7 @@ func TestNoSuccessBeforeTheReplicasFsync(t *testing.T) {
 	})
 }
 
-// HA.md 61: an answer that is lost takes nothing back; who sends again has two copies, each with an offset of its own.
+// An answer that is lost takes nothing back; who sends again has two copies, each with an offset of its own.
 func TestALostAnswerTakesNothingBack(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
@@ -190,7 +190,7 @@ func TestALostAnswerTakesNothingBack(t *testing.T) {
 	})
 }
 
-// HA.md 67: only "true", in any case, waits; a message that does not say waits.
+// Only "true", in any case, waits; a message that does not say waits.
 func TestWhatAsksForNoWait(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
@@ -210,7 +210,7 @@ func TestWhatAsksForNoWait(t *testing.T) {
 	})
 }
 
-// HA.md 67: what asks for no wait does not stand behind an fsync that hangs, whoever began it.
+// What asks for no wait does not stand behind an fsync that hangs, whoever began it.
 func TestWhatAsksForNoWaitPassesAStuckFsync(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
@@ -232,7 +232,7 @@ func TestWhatAsksForNoWaitPassesAStuckFsync(t *testing.T) {
 	})
 }
 
-// HA.md 73: the default of the source, not of the documentation; visible, and changeable to the documented one.
+// The default of the source, not of the documentation; visible, and changeable to the documented one.
 func TestTheGapIsSeenAndChanged(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
@@ -246,7 +246,7 @@ func TestTheGapIsSeenAndChanged(t *testing.T) {
 	})
 }
 
-// HA.md 86, CASES 8 and 9: while the group takes no writes a commit, a delayed delivery and a retry are not lost and not
+// While the group takes no writes a commit, a delayed delivery and a retry are not lost and not
 // doubled: they are refused to who can try again, or wait.
 func TestInternalWritersKeepTheirPromiseWithoutAQuorum(t *testing.T) {
 	t.Parallel()

@@ -87,7 +87,7 @@ func TestCase33AMasterWhoseDiskAilsIsReplaced(t *testing.T) {
 	})
 }
 
-// HA.md 56: a broker that becomes master has its promise on disk before the epoch of its log, and that before it takes a
+// A broker that becomes master has its promise on disk before the epoch of its log, and that before it takes a
 // message, which takes a lease; what it knew as a replica is there, and then clients find it as the master.
 func TestAPromotionGoesInOrder(t *testing.T) {
 	t.Parallel()

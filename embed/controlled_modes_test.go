@@ -83,7 +83,7 @@ func happened(g *cluster.Group, master int, since int64, kinds ...string) (told 
 	return told
 }
 
-// HA.md 77 and 79: with a sync-state set below minInSyncReplicas a send is refused before it is stored, and what static groups
+// With a sync-state set below minInSyncReplicas a send is refused before it is stored, and what static groups
 // go by, the gap, who is alive and automatic degradation, has no say, although acting mode is on.
 func TestASetBelowItsFloorRefusesAndActingModeHasNoSay(t *testing.T) {
 	acting := []string{"enableSlaveActingMaster", "true", "enableAutoInSyncReplicas", "true", "haMaxGapNotInSync", "1", "totalReplicas", "2"}
@@ -130,7 +130,7 @@ func TestASetBelowItsFloorRefusesAndActingModeHasNoSay(t *testing.T) {
 	})
 }
 
-// HA.md 78: with allAckInSyncStateSet a member whose disk stands still holds every send and what consumers see, until it has
+// With allAckInSyncStateSet a member whose disk stands still holds every send and what consumers see, until it has
 // left the set; a set of one answers at once, as local.
 func TestEveryMemberOfTheSetIsWaitedFor(t *testing.T) {
 	t.Parallel()

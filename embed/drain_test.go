@@ -81,7 +81,7 @@ func TestABrokerNamesWhatItLacks(t *testing.T) {
 	})
 }
 
-// HA.md §3: an acknowledgement has to reach the socket within the effect budget of its last check, or it is checked again. A
+// An acknowledgement has to reach the socket within the effect budget of its last check, or it is checked again. A
 // client that does not read keeps it in the broker until the lease is over: then the answer is a refusal.
 func TestAnAcknowledgementThatWaitedBeyondItsLeaseIsNone(t *testing.T) {
 	t.Parallel()

@@ -40,7 +40,7 @@ func TestATopicSurvivesAMasterThatGoesRightAfterItsFirstMessage(t *testing.T) {
 	})
 }
 
-// CASES 58: a store that RocketMQ wrote may have names that no client may make, as those of POP's retry topics. They are copied like
+// A store that RocketMQ wrote may have names that no client may make, as those of POP's retry topics. They are copied like
 // others, and one that cannot be keeps no replica out of the sync-state set.
 func TestTopicsWithNamesOfBrokersAreCopied(t *testing.T) {
 	t.Parallel()

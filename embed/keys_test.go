@@ -133,7 +133,7 @@ func TestSamplesStartUnmodified(t *testing.T) {
 	}
 }
 
-// HA.md 83, 85: contradictions are said before the start and never refused.
+// Contradictions are said before the start and never refused.
 func TestLintNamesWhatReplicationKeysDoNotDo(t *testing.T) {
 	for key, settings := range map[string]map[string]string{
 		"inSyncReplicas=1":         {"brokerRole": "SYNC_MASTER"},
@@ -224,7 +224,7 @@ func TestImportantKeysArePrinted(t *testing.T) {
 	}
 }
 
-// HA.md 83: at its start, too, a broker says what its words do not do.
+// At its start, too, a broker says what its words do not do.
 func TestAStartWarnsOfASyncMasterThatWaitsForNobody(t *testing.T) {
 	for text, want := range map[string]bool{"1": true, "2": false} {
 		var mu sync.Mutex

@@ -265,7 +265,7 @@ func TestTheMetricsPortMayBeTakenUnlessItWasAskedFor(t *testing.T) {
 	require.NoError(t, n.Stop())
 }
 
-// CASES 118: members of one group that subscribe differently lose messages, and an alert can tell.
+// Members of one group that subscribe differently lose messages, and an alert can tell.
 func TestDifferentSubscriptionsAreCounted(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {

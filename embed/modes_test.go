@@ -107,7 +107,7 @@ func (c modeCase) settings() map[string]string {
 	return s
 }
 
-// HA.md 63–76, 80, 81, 84 and CASES 10: every mode, every state of the replicas, every answer.
+// Every mode, every state of the replicas, every answer.
 func TestEveryModeAnswersAsTheTableSays(t *testing.T) {
 	cases := modeCases(t)
 	codes := map[protocol.ResponseCode]int{}

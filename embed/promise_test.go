@@ -30,7 +30,7 @@ func awaitDelayedAppend(g *cluster.Group) {
 	cluster.Wait(g, func() bool { return strings.HasPrefix(g.Runtime(0)["scheduleMessageOffset_1"], "1,") })
 }
 
-// CASES 8, 9; HA.md 86: what a broker writes itself is neither dropped nor called done when replicas are missing. It is
+// What a broker writes itself is neither dropped nor called done when replicas are missing. It is
 // refused, or waits, and comes exactly once when they are back.
 func TestInternalWritersKeepTheirPromiseUnderQuorumLoss(t *testing.T) {
 	t.Parallel()
@@ -139,7 +139,7 @@ func TestTheQuorumKeysAreValidated(t *testing.T) {
 	})
 }
 
-// PROTOCOL §3.8: in strict mode a lock is held by more than half of the group, so that it outlives its master; else each
+// In strict mode a lock is held by more than half of the group, so that it outlives its master; else each
 // member decides for itself.
 func TestOrderLocksAcrossTheGroup(t *testing.T) {
 	t.Parallel()

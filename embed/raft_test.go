@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/test/cluster"
 )
 
-// HA.md 53: brokers replicate messages, Controllers agree on who is master. Whatever is sent, the Raft ports carry what they carry
+// Brokers replicate messages, Controllers agree on who is master. Whatever is sent, the Raft ports carry what they carry
 // when nothing is, and no Controller's disk has a message.
 func TestRaftCarriesNoMessages(t *testing.T) {
 	t.Parallel()

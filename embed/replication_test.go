@@ -21,7 +21,7 @@ func sendToMaster(g *cluster.Group, body string) (protocol.ResponseCode, *protoc
 	return protocol.ResponseCode(answer.Code), answer
 }
 
-// HA.md 65, 73: success only when the replica has it; without the replica status 12, with the record present; and back.
+// Success only when the replica has it; without the replica status 12, with the record present; and back.
 func TestSyncMasterWaitsForItsReplica(t *testing.T) {
 	t.Parallel()
 	for ack, compat := range map[string]string{"received": "4x", "durable": "5x"} {
@@ -75,7 +75,7 @@ func TestSyncMasterWaitsForItsReplica(t *testing.T) {
 	}
 }
 
-// HA.md 69–71, 76: acting mode refuses before the append, with automatic degradation it goes on with fewer, and comes back
+// Acting mode refuses before the append, with automatic degradation it goes on with fewer, and comes back
 // by itself. The keys change while the broker runs and hold from the next send on.
 func TestDegradationAndReturn(t *testing.T) {
 	t.Parallel()
@@ -109,7 +109,6 @@ func TestDegradationAndReturn(t *testing.T) {
 	})
 }
 
-// HA.md 63, 64.
 func TestMastersThatDoNotWait(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {

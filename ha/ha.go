@@ -73,7 +73,7 @@ func NewAuthority(id int64, epoch int32) (Authority, error) {
 // Durability says what is proved about an appended record at the moment of the answer.
 type Durability uint8
 
-// Durabilities, weakest first (HA.md §1.2).
+// Durabilities, weakest first.
 const (
 	Memory Durability = iota
 	Local

@@ -6,7 +6,7 @@ import (
 )
 
 // QuorumMode says by which of RocketMQ's three rules a master computes how many copies a send needs
-// (CommitLog.calcNeedAckNums, HA.md §9.3).
+// (CommitLog.calcNeedAckNums).
 type QuorumMode uint8
 
 // Quorum modes. Controller mode wins where both switches are on.

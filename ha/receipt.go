@@ -29,7 +29,7 @@ var (
 // Range is [Begin, End) of the log.
 type Range struct{ Begin, End int64 }
 
-// AppendReceipt says what is proved about a record at the moment of its answer (HA.md §1.2). Only the constructors make
+// AppendReceipt says what is proved about a record at the moment of its answer. Only the constructors make
 // one that says anything: its label cannot contradict the log.
 type AppendReceipt struct {
 	status     AppendStatus

@@ -15,7 +15,6 @@ func ackOf(t *testing.T, policy AckPolicy, set SyncStateSet, acks ...ReplicaAck)
 	return d.Ack
 }
 
-// HA.md §1.2 and behaviour 15.
 func TestReceiptsNeverContradictTheLog(t *testing.T) {
 	r := Range{64, 128}
 	only, pair := set(t, brokerA), set(t, brokerA, brokerB)

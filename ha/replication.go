@@ -90,7 +90,7 @@ func (a ReplicationAcknowledgement) Epoch() MasterEpoch { return a.epoch }
 func (ReplicationAcknowledgement) sealed() {}
 
 // DecideReplication judges authority first, then the local fsync, then the policy, in this order; it never retries,
-// mutates, or falls back to a weaker policy ([S1], HA.md §2).
+// mutates, or falls back to a weaker policy.
 func DecideReplication(o Observation) Decision {
 	switch {
 	case o.Requested.Epoch < o.Current.Epoch:

@@ -34,7 +34,6 @@ func count(t testing.TB, n int) AckPolicy {
 
 func at(id BrokerID, end int64) ReplicaAck { return ReplicaAck{id, end} }
 
-// HA.md §10, behaviours 1–6.
 func TestInvalidValuesCannotBeBuilt(t *testing.T) {
 	for _, v := range []int32{math.MinInt32, -1, 0} {
 		_, err := NewMasterEpoch(v)
@@ -94,7 +93,7 @@ func TestInvalidValuesCannotBeBuilt(t *testing.T) {
 	}
 }
 
-// The truth table of HA.md §2 and behaviours 7–17: A leads under epoch 5, the append ends at 100.
+// The truth table of behaviours 7–17: A leads under epoch 5, the append ends at 100.
 func TestDecideReplicationTruthTable(t *testing.T) {
 	abc, ab, onlyA := set(t, brokerA, brokerB, brokerC), set(t, brokerA, brokerB), set(t, brokerA)
 	all, local := AllInSyncSet(), LocalDurable()

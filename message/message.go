@@ -11,7 +11,7 @@ type Message struct {
 	QueueID    int32
 	Flag       int32 // the user's flag, opaque to the broker
 	SysFlag    SysFlag
-	Properties Properties // encoded form, PROTOCOL §4.3
+	Properties Properties // encoded form
 	Body       []byte
 
 	BornTimestamp  int64

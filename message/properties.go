@@ -15,8 +15,8 @@ const (
 // PropertiesBytesMax is the largest encoded property block a record can carry (its length is a signed 16-bit field).
 const PropertiesBytesMax = 32767
 
-// Properties is the encoded property block of a message: key 0x01 value 0x02, repeated (RocketMQ MessageDecoder,
-// PROTOCOL §4.3). Lookups work on the encoded form, so that nothing is decoded which nobody asks for. Pieces without
+// Properties is the encoded property block of a message: key 0x01 value 0x02, repeated (RocketMQ MessageDecoder).
+// Lookups work on the encoded form, so that nothing is decoded which nobody asks for. Pieces without
 // 0x01, with an empty key or an empty value count as absent, and of two pairs with one key the last counts, as in Java.
 // A trailing 0x02 may be missing (older clients).
 type Properties []byte

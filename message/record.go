@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/crc"
 )
 
-// Magic numbers of a CommitLog record (PROTOCOL §4.2, RocketMQ MessageVersion and CommitLog.BLANK_MAGIC_CODE).
+// Magic numbers of a CommitLog record (RocketMQ MessageVersion and CommitLog.BLANK_MAGIC_CODE).
 const (
 	MagicV1    uint32 = 0xDAA320A7 // topic length in one byte
 	MagicV2    uint32 = 0xDAA320AB // topic length in two bytes, for topics above TopicBytesMaxV1
@@ -98,7 +98,7 @@ func RecordSize(m *Message) (int, error) {
 	return size, nil
 }
 
-// AppendRecord appends the CommitLog record of m to dst (PROTOCOL §4.2), with the given positions and store time. The
+// AppendRecord appends the CommitLog record of m to dst, with the given positions and store time. The
 // caller has checked sizes with RecordSize. The address bits of the flag follow the hosts. It does not allocate when dst
 // has room.
 func AppendRecord(dst []byte, m *Message, physicalOffset, queueOffset, storeTimestamp int64) []byte {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// BatchEntry is one message of a batch body (PROTOCOL §3.1).
+// BatchEntry is one message of a batch body.
 type BatchEntry struct {
 	Flag       int32
 	Body       []byte

@@ -1,6 +1,6 @@
 package message
 
-// SysFlag is the system flag of a message (RocketMQ MessageSysFlag, PROTOCOL §4.5).
+// SysFlag is the system flag of a message (RocketMQ MessageSysFlag).
 type SysFlag int32
 
 // Bits of SysFlag. The two transaction bits are one field: compare with SysFlag.Transaction.

@@ -94,7 +94,7 @@ const (
 	clogBytes   = 4 << 20 // far more than both ends' sockets take
 )
 
-// HA.md §3: an acknowledgement that waits for a peer that does not read is looked at again when its turn comes, and leaves as
+// An acknowledgement that waits for a peer that does not read is looked at again when its turn comes, and leaves as
 // a refusal if its right has run out. What was not given under that right, or still holds, leaves as it is.
 func TestAnAnswerThatWaitsIsCheckedAgainBeforeItLeaves(t *testing.T) {
 	for name, over := range map[string]transport{"socket": overSocket, "stream": overStream, "TLS": overTLS} {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// The HA port carries a raw TCP stream, one connection per replica, opened by the replica (PROTOCOL §6.1, RocketMQ
+// The HA port carries a raw TCP stream, one connection per replica, opened by the replica (RocketMQ
 // DefaultHAService, DefaultHAConnection, DefaultHAClient):
 //
 //	replica → master   ┌────────────────┐

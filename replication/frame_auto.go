@@ -17,7 +17,7 @@ const (
 	StateShutdown  State = 4
 )
 
-// Handshake is what an AutoSwitchHA replica sends first (PROTOCOL §6.2, AutoSwitchHAClient):
+// Handshake is what an AutoSwitchHA replica sends first (AutoSwitchHAClient):
 //
 //	┌─────────────┬──────────────────────────┬────────────────────┬──────────────┐
 //	│ state=1 i32 │ isSyncFromLastFile   i16 │ isAsyncLearner i16 │ brokerId i64 │

@@ -59,7 +59,7 @@ func TestReplicaCutsWhatTheMasterLost(t *testing.T) {
 	require.True(t, f.Status().Connected)
 }
 
-// HA.md 59: masters that began epochs and wrote nothing stop nobody from following.
+// Masters that began epochs and wrote nothing stop nobody from following.
 func TestEpochsWithoutAByteAreNoDivergence(t *testing.T) {
 	m := startMaster(t, true, true, 2, 1)
 	end := m.write(t, 3)

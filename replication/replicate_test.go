@@ -331,7 +331,7 @@ func TestReplicaConfirmsTheEndOfABurst(t *testing.T) {
 	}
 }
 
-// CASES 51: an empty RocketMQ-style replica begins at the master's newest file, which is not at 0.
+// An empty RocketMQ-style replica begins at the master's newest file, which is not at 0.
 func TestEmptyPlainReplicaStartsAtTheLastFile(t *testing.T) {
 	m := startMaster(t, false, false, 1, 1)
 	end := m.write(t, 200)

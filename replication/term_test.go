@@ -269,7 +269,6 @@ func replicated(copies int, durable bool) func(*Config) {
 	}
 }
 
-// HA.md §10, behaviour 82.
 func TestAWriteThatNeedsFewerReplicasIsNotHeldByOneThatNeedsMore(t *testing.T) {
 	log, got := &fakeLog{}, newOutcomes()
 	term := newTerm(t, log, replicated(3, false))

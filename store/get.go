@@ -20,7 +20,7 @@ import (
 // GetStatus is the outcome of a Get (RocketMQ GetMessageStatus).
 type GetStatus int
 
-// Statuses, as PROTOCOL §3.7 names them.
+// Statuses, as RocketMQ names them.
 const (
 	Found GetStatus = iota
 	NoMatchedMessage

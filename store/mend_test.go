@@ -110,7 +110,7 @@ func (m *mendable) same() {
 	}
 }
 
-// RELIABILITY row 57: whatever was damaged is what it was again, and a start finds nothing wrong.
+// Whatever was damaged is what it was again, and a start finds nothing wrong.
 func TestMendPutsBackWhatAPeerHas(t *testing.T) {
 	noise := make([]byte, 3000)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(noise)

@@ -236,7 +236,7 @@ func (k Keys) Copies() (need, least int) {
 		return need, need
 	case k.BrokerRole != "SYNC_MASTER" || k.Duplication:
 		return 1, 1
-	case k.SlaveActingMaster && k.AutoInSyncReplicas: // the floor lifts what is asked for, too (HA.md 75)
+	case k.SlaveActingMaster && k.AutoInSyncReplicas: // the floor lifts what is asked for, too
 		return max(need, k.MinInSyncReplicas), max(k.MinInSyncReplicas, 1)
 	}
 	return need, need

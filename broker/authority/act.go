@@ -195,7 +195,7 @@ func turned(v group.View, promised ha.MasterEpoch) error {
 	return fmt.Errorf("broker %d is master in epoch %d", v.Master, v.Epoch)
 }
 
-// lead makes this broker the master of an epoch, in the order of HA.md §5.2: it never writes under an epoch twice, its log
+// lead makes this broker the master of an epoch, in a fixed order: it never writes under an epoch twice, its log
 // ends with a whole record, the epoch is recorded where the log ends, and only then there is a term, which has no lease yet.
 func (k *Keeper) lead(ctx context.Context, v group.View) (stop func(), err error) {
 	log := k.deps.Log

@@ -105,7 +105,7 @@ func (k *Keeper) renew(ctx context.Context) error {
 	}
 }
 
-// obtainID goes on where the identity files say that it stopped (HA.md §4.5).
+// obtainID goes on where the identity files say that it stopped.
 func (k *Keeper) obtainID(ctx context.Context) (ha.BrokerID, error) {
 	who, err := k.identity.load()
 	if err != nil {

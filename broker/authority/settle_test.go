@@ -333,7 +333,7 @@ func TestAMasterWhoseDiskStandsStillStaysWhileNobodyElseHasWhatItAcknowledged(t 
 	})
 }
 
-// HA.md §5.2: a master that is replaced writes no more from the moment it knows, ends what only a master does, and only then follows the
+// A master that is replaced writes no more from the moment it knows, ends what only a master does, and only then follows the
 // new one and is announced as its replica.
 func TestWhatAMasterDoesEndsBeforeItFollowsAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

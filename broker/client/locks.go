@@ -122,5 +122,5 @@ func (l *locks) live(group string, now time.Time) bool {
 	return false
 }
 
-// OrderLocked reports whether the group holds a live queue lock (PROTOCOL §3.1, retry row).
+// OrderLocked reports whether the group holds a live queue lock (retry row).
 func (r *Registry) OrderLocked(group string) bool { return r.locks.live(group, time.Now()) }

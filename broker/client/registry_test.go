@@ -184,7 +184,7 @@ func TestLightHeartbeats(t *testing.T) {
 	require.True(t, full(8, true), "another fingerprint asks for all")
 }
 
-// CASES 132: consumers that came by the light heartbeat leave with their connection like any other.
+// Consumers that came by the light heartbeat leave with their connection like any other.
 func TestLightHeartbeatMembersLeaveWithTheirConnection(t *testing.T) {
 	r := newRig(t, nil)
 	other := &conn{id: 9999}
@@ -201,7 +201,7 @@ func TestLightHeartbeatMembersLeaveWithTheirConnection(t *testing.T) {
 	require.Equal(t, 1, r.Connected())
 }
 
-// CASES 118: members of one group that subscribe differently are accepted, and both are named in a warning.
+// Members of one group that subscribe differently are accepted, and both are named in a warning.
 func TestDifferentSubscriptionsInOneGroupAreReported(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := &conn{id: 1}, &conn{id: 2}

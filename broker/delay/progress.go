@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// fileName and document are RocketMQ's delayOffset.json (PROTOCOL §5.6): level → offset of its next delivery. The marks are
+// fileName and document are RocketMQ's delayOffset.json: level → offset of its next delivery. The marks are
 // ours; RocketMQ ignores them.
 const fileName = "delayOffset.json"
 

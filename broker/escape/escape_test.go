@@ -102,7 +102,7 @@ func TestAMessageEscapesToTheMasterOfAnotherGroup(t *testing.T) {
 	require.Zero(t, refused)
 }
 
-// RELIABILITY R10: a dead master is passed over, and tried last for a while.
+// A dead master is passed over, and tried last for a while.
 func TestADeadMasterIsPassedOver(t *testing.T) {
 	n := &net{route: routeOf(6, "a", "b"), answers: map[string]protocol.ResponseCode{"b:1": 0}}
 	b := newBridge(n, true)

@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// Config is one consumer group's configuration (RocketMQ SubscriptionGroupConfig, PROTOCOL §3.16 code 201).
+// Config is one consumer group's configuration (RocketMQ SubscriptionGroupConfig).
 type Config struct {
 	Name                   string            `json:"groupName"`
 	ConsumeEnable          bool              `json:"consumeEnable"`
@@ -346,7 +346,7 @@ func check(c *Config) error {
 	return nil
 }
 
-// fileName and document are RocketMQ's subscriptionGroup.json (PROTOCOL §5.6).
+// fileName and document are RocketMQ's subscriptionGroup.json.
 const fileName = "subscriptionGroup.json"
 
 type document struct {

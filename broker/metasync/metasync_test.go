@@ -213,7 +213,7 @@ func TestAReplicaTakesWhatItsMasterSays(t *testing.T) {
 	}
 }
 
-// CASES 58: what cannot be taken is named, once, and keeps nothing else from being taken; names that RocketMQ makes itself can be. The
+// What cannot be taken is named, once, and keeps nothing else from being taken; names that RocketMQ makes itself can be. The
 // master's next answer is looked at again, though its version is the same.
 func TestABadEntryKeepsNoOtherFromBeingTaken(t *testing.T) {
 	var log bytes.Buffer
@@ -383,7 +383,7 @@ func TestProgressIsNeverOlderThanAPeriod(t *testing.T) {
 	})
 }
 
-// CASES 180: who misses a topic gets it with one question, however many they are.
+// Who misses a topic gets it with one question, however many they are.
 func TestTopicsAreAskedForOutOfTurn(t *testing.T) {
 	r := newReplica(t)
 	r.master.says(21, topicsBody)

@@ -43,7 +43,7 @@ type Progress interface {
 	Query(group, topic string, queueID int32) int64
 	Pulled(group, topic string, queueID int32) int64
 	Topics(group string) []string
-	// FarBack counts commits that took a group far back (CASES 94).
+	// FarBack counts commits that took a group far back.
 	FarBack() int64
 }
 

@@ -42,7 +42,7 @@ func query(t *testing.T, r *rig.Rig, name string, zero *bool) (protocol.Response
 	return protocol.ResponseCode(a.Code), a.Ext.Get("offset")
 }
 
-// CASES 98: where a new group starts. 0 means everything, 22 that the client's consumeFromWhere decides.
+// Where a new group starts. 0 means everything, 22 that the client's consumeFromWhere decides.
 func TestWhereANewGroupStarts(t *testing.T) {
 	r := start(t)
 	no := false
@@ -95,7 +95,7 @@ func at(queue int32, q0 int64) map[protocol.MessageQueue]int64 {
 	return map[protocol.MessageQueue]int64{{BrokerName: "broker-a", QueueID: queue, Topic: "T"}: q0}
 }
 
-// CASES 100: the first message at or after the time; before all is min, now is max, an empty queue keeps 0.
+// The first message at or after the time; before all is min, now is max, an empty queue keeps 0.
 func TestResetByTimeIsExact(t *testing.T) {
 	r := start(t)
 	before := time.Now().UnixMilli() - 1000
@@ -158,7 +158,6 @@ func TestCloneAllCorrectionAndTimeSpan(t *testing.T) {
 	require.NotContains(t, string(a.Body), `"queueId":1`, "an empty queue spans no time")
 }
 
-// CASES 101.
 func TestARemovedGroupLeavesNothing(t *testing.T) {
 	r := start(t)
 	fill(t, r, 0, 3)

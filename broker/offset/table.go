@@ -20,7 +20,7 @@ const (
 	// sparseQueuesMax bounds the ids of queues that do not exist, for which clients may still commit an offset.
 	sparseQueuesMax = 1024
 	unset           = int64(-1)
-	// movedBackMax is how many messages a commit may take a group back before it is reported and counted (CASES 94).
+	// movedBackMax is how many messages a commit may take a group back before it is reported and counted.
 	movedBackMax = 1000
 )
 
@@ -99,7 +99,7 @@ func (t *Table) Commit(group, topic string, queueID int32, offset int64) (movedB
 	return movedBack
 }
 
-// FarBack is how many commits since the start have taken a group far back, which no reset explains (CASES 94).
+// FarBack is how many commits since the start have taken a group far back, which no reset explains.
 func (t *Table) FarBack() int64 { return t.farBack.Load() }
 
 // set stores an offset and returns by how much the group moved back, 0 when it did not.
@@ -159,7 +159,7 @@ func (t *Table) Cut(topic string, queueID int32, end int64) {
 	}
 }
 
-// SetReset makes offset the target of the group's next pull of that queue and its committed offset (PROTOCOL §3.6).
+// SetReset makes offset the target of the group's next pull of that queue and its committed offset.
 func (t *Table) SetReset(group, topic string, queueID int32, offset int64) {
 	if p, q := t.make(group, topic, queueID); q != nil {
 		q.reset.Store(offset) // first: it holds off commits

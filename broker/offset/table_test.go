@@ -119,7 +119,7 @@ func TestResetIsTakenOnce(t *testing.T) {
 	require.Equal(t, int64(4), table.Query("g", "t", 0))
 }
 
-// CASES 101: a name used again starts from nothing.
+// A name used again starts from nothing.
 func TestRemovedTopicAndGroupLeaveNothing(t *testing.T) {
 	table, files := newTable(t)
 	for _, topic := range []string{"t1", "t2"} {

@@ -16,7 +16,7 @@ import (
 )
 
 // Keys of the answer to a send. The first ones are RocketMQ's SendMessageResponseHeader; the last four say what is proved
-// about the record at this moment (DESIGN §14), and clients that do not know them ignore them.
+// about the record at this moment, and clients that do not know them ignore them.
 var (
 	keyMsgID         = []byte("msgId")
 	keyQueueID       = []byte("queueId")

@@ -56,7 +56,7 @@ func pick(from map[string]string, keys ...string) map[string]string {
 	return out
 }
 
-// CASES 104: delivered limit+1 times in all, then dead.
+// Delivered limit+1 times in all, then dead.
 func TestSendBackCountsToTheLimitExactly(t *testing.T) {
 	r := rig.New(t, rig.Options{})
 	put(t, r, plain("T"))
@@ -88,7 +88,6 @@ func TestSendBackCountsToTheLimitExactly(t *testing.T) {
 	}
 }
 
-// CASES 105.
 func TestAMessageOfMaximumSizeCanBeSentBack(t *testing.T) {
 	r := rig.New(t, rig.Options{Async: true, Store: nil})
 	put(t, r, plain("T"))

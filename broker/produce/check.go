@@ -189,7 +189,7 @@ func (o *op) prepared(live *current, a *asked) (bool, error) {
 }
 
 // Half makes a half message of a prepared transaction message: it waits in the half topic, where no consumer looks, and
-// remembers where it belongs (RocketMQ TransactionalMessageBridge.parseHalfMessageInner, PROTOCOL §9.4).
+// remembers where it belongs (RocketMQ TransactionalMessageBridge.parseHalfMessageInner).
 func Half(m *message.Message) {
 	// A forwarded message may carry the check state of an earlier transaction, which would identify it as that one.
 	p := m.Properties.Without(message.PreparedQueueOffset, message.TransactionCheckTime)

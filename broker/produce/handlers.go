@@ -202,7 +202,7 @@ func (h *Handlers) codeOf(e *write.Error) protocol.ResponseCode {
 	return code
 }
 
-// CodeOf is the response code of a write that failed (PROTOCOL §6.6).
+// CodeOf is the response code of a write that failed.
 func CodeOf(e *write.Error) protocol.ResponseCode {
 	switch {
 	case e == nil:

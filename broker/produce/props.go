@@ -20,7 +20,7 @@ type asked struct {
 	marked                        bool // something is there already that the broker sets or takes away
 }
 
-// timerProperties ask for delivery at an exact time (PROTOCOL §9.3).
+// timerProperties ask for delivery at an exact time.
 const (
 	timerDelaySec  = "TIMER_DELAY_SEC"
 	timerDelayMS   = "TIMER_DELAY_MS"

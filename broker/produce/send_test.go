@@ -143,7 +143,7 @@ func TestAsyncFlushSaysMemory(t *testing.T) {
 	})
 }
 
-// The order of PROTOCOL §3.1: each case would also fail every check behind the one it names.
+// The checks run in RocketMQ's order: each case would also fail every check behind the one it names.
 func TestSendChecksInOrder(t *testing.T) {
 	r := rig.New(t, rig.Options{})
 	put(t, r, plain("T"))
@@ -206,7 +206,6 @@ func TestSendChecksInOrder(t *testing.T) {
 	}
 }
 
-// CASES 126.
 func TestEachMissingOrWrongFieldIsNamedAndTheConnectionStays(t *testing.T) {
 	r := rig.New(t, rig.Options{})
 	put(t, r, plain("T"))
@@ -277,7 +276,6 @@ func TestSendsThatWaitForTheirTopicAreBoundedTogether(t *testing.T) {
 	require.Zero(t, r.Invoke(t, sendTo("Another"), make([]byte, 6<<10)).Code)
 }
 
-// CASES 129.
 func TestAutomaticCreationSwitchedOffCannotBeBypassed(t *testing.T) {
 	r := rig.New(t, rig.Options{Topics: func(s *topic.Reloadable) { s.AutoCreate = false }})
 	put(t, r, topic.Config{Name: "Existing", ReadQueues: 4, WriteQueues: 4, Perm: 7})

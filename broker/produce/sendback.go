@@ -24,7 +24,7 @@ import (
 )
 
 // sendBack is CONSUMER_SEND_MSG_BACK: a consumer could not process a message and asks for it again later. It goes to the
-// group's retry topic by way of the delay topic, or, consumed too often, to its dead-letter queue (PROTOCOL §3.9).
+// group's retry topic by way of the delay topic, or, consumed too often, to its dead-letter queue.
 func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.ConsumerSendMsgBackRequest]) (*remoting.Reply, error) {
 	r := c.Header
 	if h.replica() {

@@ -61,7 +61,7 @@ func TestAPullThatMakesItsGroupHoldsNobodyUp(t *testing.T) {
 	require.NotNil(t, r.Groups.Lookup([]byte("young")))
 }
 
-// CASES 180: a replica that holds records of a topic looks for the topic, also when the pull that finds it missing is the
+// A replica that holds records of a topic looks for the topic, also when the pull that finds it missing is the
 // first of its group.
 func TestAPullThatMakesItsGroupFindsItsTopic(t *testing.T) {
 	known := topic.Config{Name: "T", ReadQueues: 4, WriteQueues: 4, Perm: 6}

@@ -125,7 +125,7 @@ type Deps struct {
 	// MasterAlive reports whether a replica's group has its master. Without one a replica that may be read is what consumers
 	// have; nil: it has.
 	MasterAlive func() bool
-	// Missing is asked for a topic of which this replica holds records and knows nothing else (CASES 180), and returns when
+	// Missing is asked for a topic of which this replica holds records and knows nothing else, and returns when
 	// that is as good as it gets; nil at a master.
 	Missing func(ctx context.Context, topic string)
 	// Whole reports whether the queues show all that the log had when this broker became master; nil: they do. Before, a consumer

@@ -349,7 +349,7 @@ func (o *op) run() {
 	}
 	if v.QueueOffset < 0 && !h.replica() {
 		// A client whose query for its offset failed pulls from −1; answering with the queue's begin would make it repeat
-		// everything and overwrite the good offset (CASES 94).
+		// everything and overwrite the good offset.
 		if committed := h.deps.Progress.Query(o.group.Name, o.topic.Name, v.QueueID); committed >= 0 {
 			o.moved(committed, store.OffsetTooSmall)
 			return

@@ -112,7 +112,7 @@ func TestPullAnswersRecordsAsTheyAre(t *testing.T) {
 	require.Equal(t, []string{"a-0"}, bodies(t, a))
 }
 
-// The order of PROTOCOL §3.7.
+// The checks run in RocketMQ's order.
 func TestPullChecksInOrder(t *testing.T) {
 	r := start(t, rig.Options{Groups: func(s *group.Reloadable) { s.AutoCreate = false }})
 	require.NoError(t, r.Topics.Put(topic.Config{Name: "WriteOnly", ReadQueues: 1, WriteQueues: 1, Perm: 2}))
@@ -216,7 +216,6 @@ func TestStatusesCodesAndNextOffsets(t *testing.T) {
 	}
 }
 
-// CASES 94.
 func TestAPullFromMinusOneDoesNotRewindAGroup(t *testing.T) {
 	r := start(t, rig.Options{})
 	fill(t, r, "a", "b", "c")
@@ -258,7 +257,7 @@ func TestTagsAreComparedExactly(t *testing.T) {
 		a := r.Invoke(t, from(0, tagged(expression)), nil)
 		require.Equal(t, int32(0), a.Code, expression)
 		require.Equal(t, want, bodies(t, a), expression)
-		require.Equal(t, int64(5), offsets(t, a)[0], "what does not match is passed for good (CASES 122)")
+		require.Equal(t, int64(5), offsets(t, a)[0], "what does not match is passed for good")
 	}
 }
 
@@ -425,7 +424,6 @@ func TestAHoldEndsWithItsConnection(t *testing.T) {
 	require.Eventually(t, func() bool { return r.Pull.Held() == 0 }, time.Minute, time.Millisecond)
 }
 
-// CASES 101.
 func TestAHoldEndsWithItsTopicAndARecreatedTopicStartsAnew(t *testing.T) {
 	r := start(t, rig.Options{})
 	fill(t, r, "a", "b")
@@ -468,7 +466,7 @@ func TestNoHoldOutlivesATopicThatIsDeletedWhileParking(t *testing.T) {
 	require.Equal(t, protocol.TopicNotExist, protocol.ResponseCode(a.Code))
 }
 
-// CASES 113: a pull parked just as a message arrives is not forgotten.
+// A pull parked just as a message arrives is not forgotten.
 func TestNoArrivalIsMissedWhileParking(t *testing.T) {
 	r := start(t, rig.Options{})
 	rounds := 300

@@ -22,8 +22,8 @@ func (s *scripted) Get(_ string, _ int32, _ int64, _, _ int, _ store.Filter, int
 	return nil
 }
 
-// Every status of the store becomes the code that both clients act upon (PROTOCOL §3.7). OFFSET_TOO_SMALL is 21 also where
-// nothing is left: the Go client ignores the next offset of 19, and would never move (CASES 96, 97).
+// Every status of the store becomes the code that both clients act upon. OFFSET_TOO_SMALL is 21 also where
+// nothing is left: the Go client ignores the next offset of 19, and would never move.
 func TestEveryStatusHasItsCode(t *testing.T) {
 	queues := &scripted{}
 	r := start(t, rig.Options{Queues: func(q pull.Queues) pull.Queues { queues.Queues = q; return queues }})

@@ -180,7 +180,7 @@ func TestTopicChangeIsAnnouncedAtOnceAndAlone(t *testing.T) {
 	})
 }
 
-// CASES 130: after a NameServer restart a partial registration must not pass for the whole.
+// After a NameServer restart a partial registration must not pass for the whole.
 func TestRestartedNameServerGetsTheWholeTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &nameServer{}

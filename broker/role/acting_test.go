@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/replication"
 )
 
-// RELIABILITY I18: at most one stands in for a master under a settled view, and never beside one.
+// At most one stands in for a master under a settled view, and never beside one.
 func TestWhoStandsInForAMissingMaster(t *testing.T) {
 	for name, c := range map[string]struct {
 		members string // nothing: no NameServer answers
@@ -137,7 +137,7 @@ func tell(t *testing.T, k *Keeper) {
 	require.NoError(t, err)
 }
 
-// PROTOCOL §8.4: when a replica has answered a master that comes back, its duties have ended, with all they wrote down.
+// When a replica has answered a master that comes back, its duties have ended, with all they wrote down.
 func TestDutiesEndBeforeTheMasterIsAnswered(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.SlaveActing, cfg.MemberPeriod = true, 10*time.Millisecond
@@ -167,7 +167,7 @@ func TestDutiesEndBeforeTheMasterIsAnswered(t *testing.T) {
 	require.Equal(t, 1, times, "the master was promised that it is over")
 }
 
-// The five keys change while the broker runs: what the next send needs is what they say now (HA.md 9.3).
+// The five keys change while the broker runs: what the next send needs is what they say now.
 func TestTheQuorumKeysHoldFromTheNextSendOn(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.SlaveActing = true

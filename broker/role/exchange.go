@@ -33,7 +33,7 @@ const (
 	dialectVersion = "1"
 )
 
-// Routes are the requests between brokers of a group and the one about it for operators (PROTOCOL §3.17).
+// Routes are the requests between brokers of a group and the one about it for operators.
 func (k *Keeper) Routes() []remoting.Route {
 	return []remoting.Route{
 		remoting.Handle(remoting.Admin, k.exchange),

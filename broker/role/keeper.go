@@ -278,7 +278,7 @@ func (k *Keeper) Close() {
 
 // MasterAddr is the main address of a replica's master, "" while it is not known.
 func (k *Keeper) MasterAddr() string {
-	if k.given != nil { // a NameServer's older view never overwrites the Controller's (CASES 179)
+	if k.given != nil { // a NameServer's older view never overwrites the Controller's
 		return k.given.MasterAddr()
 	}
 	if addr := k.members.master(); addr != "" {

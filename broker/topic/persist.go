@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/protocol"
 )
 
-// fileName and document are RocketMQ's topics.json (PROTOCOL §5.6).
+// fileName and document are RocketMQ's topics.json.
 const fileName = "topics.json"
 
 type document struct {
@@ -65,7 +65,7 @@ func save(files Files, s *Snapshot) error {
 	return nil
 }
 
-// EnsureSystem makes the topics that a broker has from its start (PROTOCOL §5.6) and remembers their names as system
+// EnsureSystem makes the topics that a broker has from its start and remembers their names as system
 // topics. With automatic creation off a template left by an earlier configuration goes, so that no route advertises it.
 // restored, nil for none, returns topics that come back in the same change; it is called when System knows the names.
 func (t *Table) EnsureSystem(cluster, broker string, restored func() []Config) error {

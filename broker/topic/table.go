@@ -197,7 +197,7 @@ func (t *Table) All() []*Config {
 	return out
 }
 
-// CreateOnSend makes a topic from its template as a send does (PROTOCOL §3.1), on disk before it returns. A retry topic
+// CreateOnSend makes a topic from its template as a send does, on disk before it returns. A retry topic
 // needs no template. With automatic creation off nothing is made from any template, since each that could be inherited
 // would be a way around the switch. RocketMQ makes a topic without queues when asked to, which nobody can send to until an
 // administrator finds it; here that is ErrNoQueues.

@@ -325,7 +325,7 @@ func TestCheckWaitsUntilItsHalfMessageIsConfirmed(t *testing.T) {
 	})
 }
 
-// CASES 125: first decisive answer wins, whoever gives it and whichever place of the message it names.
+// First decisive answer wins, whoever gives it and whichever place of the message it names.
 func TestFirstDecisionWinsInEveryOrder(t *testing.T) {
 	type act struct {
 		who  string // call: the original end; check1, check2: the answer to that check
@@ -388,7 +388,7 @@ func TestFirstDecisionWinsInEveryOrder(t *testing.T) {
 	}
 }
 
-// CASES 124: one half message that cannot be read keeps no other from being decided, and progress is kept.
+// One half message that cannot be read keeps no other from being decided, and progress is kept.
 func TestUnreadableHalfMessageIsQuarantinedAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

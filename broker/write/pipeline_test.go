@@ -159,7 +159,7 @@ func TestFlushTimeoutComesFiveSecondsAfterTheRequestCameIn(t *testing.T) {
 	})
 }
 
-// HA.md 65: the wait for replicas ends slaveTimeout after the request came in, 2.7 s where nothing is set, so that a client that
+// The wait for replicas ends slaveTimeout after the request came in, 2.7 s where nothing is set, so that a client that
 // gives up after 3 s sees the status; another value holds from the next write on.
 func TestReplicaTimeoutComesSlaveTimeoutAfterTheRequestCameIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestReplicaTimeoutComesSlaveTimeoutAfterTheRequestCameIn(t *testing.T) {
 	})
 }
 
-// HA.md 67: waitStoreMsgOK=false asks for no replica before the append either.
+// waitStoreMsgOK=false asks for no replica before the append either.
 func TestAWriteThatNeedNotWaitIsNotRefusedForWantOfReplicas(t *testing.T) {
 	log := &fakeLog{}
 	p, _ := start(t, log, func(c *replication.Config) {

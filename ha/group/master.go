@@ -424,7 +424,7 @@ func (m *Master) knows() bool {
 	return true
 }
 
-// Proved is what holds for an append at the moment of its answer, success or not (ext fields of DESIGN §14).
+// Proved is what holds for an append at the moment of its answer, success or not.
 type Proved struct {
 	Durability       ha.Durability
 	DurableReplicas  int // brokers whose fsync covers it, self included

@@ -54,7 +54,7 @@ func TestARenewalKeepsAWaitAndAnExpiryFencesIt(t *testing.T) {
 	require.ErrorIs(t, m.Valid(11*time.Second, late), ErrFenced)
 }
 
-// HA.md 9.3: with automatic degradation the death of a replica answers the writes that wait for it, not their deadline.
+// With automatic degradation the death of a replica answers the writes that wait for it, not their deadline.
 // Without it, and where minInSyncReplicas forbids, they keep waiting; so they do for a replica that is only behind.
 func TestTheDeathOfAReplicaAnswersTheWritesThatWaitForIt(t *testing.T) {
 	auto := ha.QuorumPolicy{Mode: ha.ActingQuorum, InSyncReplicas: 2, MinInSync: 1, AutoInSync: true, MaxGapNotInSync: 10}

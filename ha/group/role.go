@@ -42,8 +42,8 @@ const (
 	Orphaned          // nobody is: stop writing and following, and wait
 )
 
-// Role is what one broker of the group believes about it, from what a Controller told and from the epoch it promised
-// (HA.md §5.2). Newer epochs win, wherever they come from; older ones are ignored. Not safe for concurrent use.
+// Role is what one broker of the group believes about it, from what a Controller told and from the epoch it promised.
+// Newer epochs win, wherever they come from; older ones are ignored. Not safe for concurrent use.
 type Role struct {
 	self     ha.BrokerID
 	promised ha.MasterEpoch

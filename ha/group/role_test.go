@@ -20,7 +20,7 @@ func view(t require.TestingT, master ha.BrokerID, epoch ha.MasterEpoch, setEpoch
 	return v
 }
 
-// Behaviours 41 and 55, HA.md §5.2, in the verified order.
+// Behaviours 41 and 55, in the verified order.
 func TestWhatAControllerTellsChangesARole(t *testing.T) {
 	without := func(v View) View { v.MasterAddr = ""; return v }
 	at := func(addr string, v View) View { v.MasterAddr = addr; return v }

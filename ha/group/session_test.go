@@ -35,7 +35,7 @@ func TestWhereASessionStarts(t *testing.T) {
 		{"empty replica of ours: first byte", Ours, 0, false, 1000, nil},
 		{"in the middle", Plain, 5000, false, 5000, nil},
 		{"at the end", Ours, 9000, false, 9000, nil},
-		{"CASES 51, R5: ahead of the master", Plain, 9001, false, 0, ErrAhead},
+		{"ahead of the master", Plain, 9001, false, 0, ErrAhead},
 		{"R8: below the first byte is an answer, not silence", Ours, 999, false, 0, ErrBelow},
 	} {
 		t.Run(c.name, func(t *testing.T) {

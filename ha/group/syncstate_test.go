@@ -33,7 +33,7 @@ func syncState(t *testing.T, start int64, ids ...ha.BrokerID) *SyncState {
 	return s
 }
 
-// HA.md §11.10: a replica enters when it covers what is confirmed, in the current epoch.
+// A replica enters when it covers what is confirmed, in the current epoch.
 func TestAReplicaEntersWhenItHasCaughtUpInThisEpoch(t *testing.T) {
 	for name, c := range map[string]struct {
 		end, confirmed, start int64

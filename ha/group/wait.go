@@ -266,7 +266,7 @@ func (m *Master) Expire(at time.Time) (answered *Waiter, next time.Time) {
 }
 
 // overdue says what w missed by now, or when to look again. When both waits fail the replicas' word wins, as in RocketMQ: a
-// flush that is too late is not named before it is known whether the replicas are (HA.md §9.4).
+// flush that is too late is not named before it is known whether the replicas are.
 func (m *Master) overdue(w *Wait, now time.Time) (again time.Time, err error) {
 	flushed := m.written >= w.End
 	if w.Flush || m.cfg.Durable && m.copies(w) > 1 { // copies on disks include the master's own

@@ -20,7 +20,7 @@ func waiting(t *testing.T, durable bool, w Wait) *Master {
 	return m
 }
 
-// HA.md §9.4 and behaviour 60: which deadline comes first does not matter.
+// Which deadline comes first does not matter.
 func TestWhenBothWaitsFailTheReplicasWordWins(t *testing.T) {
 	began := time.Now()
 	for _, c := range []struct{ flush, replicas time.Duration }{
@@ -67,7 +67,7 @@ func TestADecidedWaitIsLookedAtSoonAndNotAtOnce(t *testing.T) {
 	require.True(t, next.After(began.Add(5*time.Second)))
 }
 
-// HA.md 82: a wait for three copies does not hold one for two, in whatever order they came.
+// A wait for three copies does not hold one for two, in whatever order they came.
 func TestAWaitForFewerCopiesDoesNotStandBehindOneForMore(t *testing.T) {
 	m, err := NewMaster(MasterConfig{Authority: ha.Authority{BrokerID: 0, Epoch: 1}, Sync: true})
 	require.NoError(t, err)
@@ -90,7 +90,7 @@ func TestAWaitForFewerCopiesDoesNotStandBehindOneForMore(t *testing.T) {
 	require.Equal(t, 2, answered.Next().Owner)
 }
 
-// HA.md 17 and 23: a member that is removed takes its acknowledgement with it, and a set that is too small is no reason to ask
+// A member that is removed takes its acknowledgement with it, and a set that is too small is no reason to ask
 // for less.
 func TestARemovedMemberCoversNothing(t *testing.T) {
 	m, err := NewMaster(MasterConfig{

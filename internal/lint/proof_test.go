@@ -44,7 +44,7 @@ func TestTheSimulatorRunsThePackagesOfTheBinary(t *testing.T) {
 type snippet struct{ name, body, refused string }
 
 // TestASuccessNobodyDecidedDoesNotCompile is decision D5: only the decision functions of package ha make an acknowledgement,
-// and what is built on one cannot be made by hand either. Types that must not be mixed up are here, too (HA.md 1).
+// and what is built on one cannot be made by hand either. Types that must not be mixed up are here, too.
 func TestASuccessNobodyDecidedDoesNotCompile(t *testing.T) {
 	for _, s := range []snippet{
 		{"a decision, as it should be", `var d = ha.DecideReplication(ha.Observation{}); var _ ha.Acknowledgement = d.Ack`, ""},

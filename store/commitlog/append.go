@@ -205,7 +205,7 @@ func (l *Log) WriteOut() {
 // inlineRounds is how often a caller writes for others before it hands over to the writer.
 const inlineRounds = 4
 
-// take holds a QueueCounter's rule for transaction messages (PROTOCOL §4.9).
+// take holds a QueueCounter's rule for transaction messages.
 func (q *QueueCounter) take(m *message.Message) int64 {
 	if t := m.SysFlag.Transaction(); t == message.TransactionPreparedFlag || t == message.TransactionRollback {
 		return 0

@@ -87,7 +87,7 @@ func (c *cluster) crash() {
 	require.NoError(c.t, c.Restart(c.t.Context()))
 }
 
-// Rows 1 and 6 of the fault matrix, CASES 65: kill -9 under load, again and again, in both flush modes. What ASYNC_FLUSH
+// Rows 1 and 6 of the fault matrix: kill -9 under load, again and again, in both flush modes. What ASYNC_FLUSH
 // acknowledged is with the operating system, which outlives the process.
 func TestSmokeKillUnderLoadLosesNothingAcknowledged(t *testing.T) {
 	for _, mode := range []string{"SYNC_FLUSH", "ASYNC_FLUSH"} {
@@ -143,7 +143,7 @@ func TestSIGTERMUnderLoadLosesNothing(t *testing.T) {
 	c.settle()
 }
 
-// Rows 49 and 50, CASES 82: a full disk refuses before a byte is taken, and ends by itself when space returns.
+// Rows 49 and 50: a full disk refuses before a byte is taken, and ends by itself when space returns.
 func TestFullDisk(t *testing.T) {
 	needRoot(t, "mounting a small disk")
 	dir := t.TempDir()
@@ -199,7 +199,7 @@ func fill(t *testing.T, name string) {
 	require.NoError(t, f.Close())
 }
 
-// Rows 44 and 52, CASES 67, I5: a failed fsync is never retried into success. Writes stop with a reason, reads go on, and
+// Rows 44 and 52, I5: a failed fsync is never retried into success. Writes stop with a reason, reads go on, and
 // only a restart, which verifies from disk, opens them again.
 func TestFailedFsyncStopsWrites(t *testing.T) {
 	needStrace(t)

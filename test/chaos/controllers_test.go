@@ -307,7 +307,7 @@ func (g *controlled) reads() {
 	}
 }
 
-// nothingOfMessages is HA.md 53: no message is among what Controllers keep, nobody but Controllers is at their Raft ports, and
+// nothingOfMessages requires that no message is among what Controllers keep, nobody but Controllers is at their Raft ports, and
 // what passes there does not grow with what is sent.
 func (g *controlled) nothingOfMessages() {
 	g.t.Helper()

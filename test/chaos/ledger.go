@@ -162,7 +162,7 @@ type found struct {
 
 // settle reads every queue of the topic from its first offset to its end and compares: nothing acknowledged is missing or
 // elsewhere, nothing stands twice, offsets are dense, and per queue what was acknowledged before another send was called
-// stands before it (K1 of RELIABILITY §4.3).
+// stands before it.
 func (l *ledger) settle(ctx context.Context, c *client.Client, topic string) error {
 	there := map[string]found{}
 	queues, err := c.Queues(ctx, topic)

@@ -32,7 +32,7 @@ func (g *group) degrades(fault, repair func()) {
 	g.copiesBecome(2, repaired)
 }
 
-// HA.md 65 and the specification's 2/2: without its replica a message is stored and not acknowledged; row 3, row 20.
+// Two copies of two: without its replica a message is stored and not acknowledged; row 3, row 20.
 func TestTwoOfTwoCopies(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 2, 2, nil)
@@ -47,7 +47,7 @@ func TestTwoOfTwoCopies(t *testing.T) {
 	g.settle()
 }
 
-// The specification's 3/2: any one replica may be away, both may not; row 3.
+// Two copies of three: any one replica may be away, both may not; row 3.
 func TestTwoOfThreeCopies(t *testing.T) {
 	g := newGroup(t, 3, 2, nil)
 	g.members[1].Kill()
@@ -64,7 +64,7 @@ func TestTwoOfThreeCopies(t *testing.T) {
 	g.settle()
 }
 
-// The specification's 4/3.
+// Three copies of four.
 func TestThreeOfFourCopies(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 4, 3, nil)
@@ -78,7 +78,7 @@ func TestThreeOfFourCopies(t *testing.T) {
 	g.settle()
 }
 
-// The specification's two replicas that degrade 2→1 and return; HA.md 70, 71; row 79.
+// Two replicas that degrade 2→1 and return; row 79.
 func TestTwoDegradeToOneAndReturn(t *testing.T) {
 	g := newGroup(t, 2, 2, acting())
 	g.degrades(func() { g.members[1].Kill() }, func() { g.start(1) })
@@ -87,7 +87,7 @@ func TestTwoDegradeToOneAndReturn(t *testing.T) {
 	g.settle()
 }
 
-// Without automatic degradation the same group refuses before it stores; HA.md 69.
+// Without automatic degradation the same group refuses before it stores.
 func TestActingWithoutDegradationRefuses(t *testing.T) {
 	g := newGroup(t, 2, 2, map[string]string{"enableSlaveActingMaster": "true"})
 	g.members[1].Kill()
@@ -263,7 +263,7 @@ func TestNarrowLink(t *testing.T) {
 }
 
 // The same narrow link without automatic degradation, with as many copies asked for as there are brokers: a peak of load that
-// the link cannot carry is a peak of refusals, which ends with it (HA.md §9, how to choose haMaxGapNotInSync).
+// the link cannot carry is a peak of refusals, which ends with it (how to choose haMaxGapNotInSync).
 func TestNarrowLinkWithoutDegradationRefuses(t *testing.T) {
 	g := newGroup(t, 2, 2, map[string]string{
 		"enableSlaveActingMaster": "true", "haMaxGapNotInSync": "32768", "haReplicaStallTimeoutMillis": "0",

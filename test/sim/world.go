@@ -30,7 +30,7 @@ type Options struct {
 // Mutant is a rule broken on purpose: the checkers must notice each.
 type Mutant string
 
-// Mutants (RELIABILITY §4.3).
+// Mutants.
 const (
 	None             Mutant = ""
 	AckOnReceipt     Mutant = "ack on receipt"    // a replica reports what it received as flushed

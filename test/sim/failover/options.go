@@ -89,7 +89,7 @@ func Expand(seed uint64) Options {
 // Mutant is a rule broken on purpose: the checkers must notice each.
 type Mutant string
 
-// Mutants (RELIABILITY §4.3): those of Controllers, leases, epochs and sync-state sets.
+// Mutants: those of Controllers, leases, epochs and sync-state sets.
 const (
 	None                Mutant = ""
 	MonotonicClock      Mutant = "monotonic instead of boottime"
