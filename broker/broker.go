@@ -238,7 +238,6 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 	b.settings = newSettings(b)
 	b.holdNewLog()
 	b.openPeers()
-	b.openRefill()
 	b.openRepair()
 	if err := b.openMetrics(); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)

@@ -285,8 +285,7 @@ func (c Config) stored(openFiles int) store.Config {
 	// What consumers may see of the end that a start finds is for the replicas, or the master, to say.
 	s.HoldConfirmed = c.Replication.Controller.Enabled || c.Replication.Role == Slave || c.Replication.Role == SyncMaster && c.Live.Quorum.InSyncReplicas > 1
 	s.FlushedReads = c.SyncFlush || c.ReplicationKeys().ReplicaAck == role.Durable // see group.Master.Frontier
-	s.RepairHoles = c.repairsHoles()
-	if levels, err := delay.ParseLevels(c.Delay.Levels); err == nil { // else Validate names it
+	if levels, err := delay.ParseLevels(c.Delay.Levels); err == nil {              // else Validate names it
 		s.DelayLevels = levels
 	}
 	return s

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/authority"
-	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/vfs"
@@ -198,15 +197,17 @@ func (m *Member) addReporting(g *lifecycle.Group, l Listeners) (err error) {
 }
 
 func (b *Broker) groupPeers() rejoin.Peers {
-	return rejoin.Peers{Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Addr: b.addr, Controllers: b.authority.Remote(), Client: b.outgoing}
+	return rejoin.Peers{
+		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Addr: b.addr, Client: b.outgoing, Controllers: b.authority.Remote(),
+		NameServers: b.nameServers,
+	}
 }
 
-// surveyGroup asks every member for its state. A static group includes the members that the store s remembers.
-func (b *Broker) surveyGroup(ctx context.Context, s rejoin.Store) (rejoin.Group, error) {
-	if b.authority != nil {
-		return b.groupPeers().SurveyAll(ctx)
-	}
-	return b.groupPeers().SurveyStatic(ctx, b.nameServers.Addrs(), peerlog.ReadRemembered(s.FS, s.Root))
+// surveyGroup asks every member for its state. A static group includes the members that the store of cfg remembers.
+func (b *Broker) surveyGroup(ctx context.Context, cfg Config) (rejoin.Group, error) {
+	peers := b.groupPeers()
+	peers.Directory = cfg.directory()
+	return peers.QueryMembers(ctx, rejoin.All)
 }
 
 // obstacle is the detail of a condition: what keeps a repair from happening, and what it is needed for.

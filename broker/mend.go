@@ -149,7 +149,7 @@ func (b *Broker) membersWithLogOf(ctx context.Context, cfg Config) (members []re
 	if err != nil {
 		return nil, err
 	}
-	g, leftOut := b.surveyGroup(ctx, files)
+	g, leftOut := b.surveyGroup(ctx, cfg)
 	others := slices.DeleteFunc(g.Members, func(m rejoin.Member) bool { return m.Addr == b.addr })
 	if len(others) == 0 && leftOut == nil {
 		return nil, errors.New("no other member of the replica group is registered")

@@ -10,9 +10,13 @@ import (
 	"github.com/quorate/quorate/internal/observe/condition"
 )
 
-// openPeers lets this broker and the other members of its replica group read each other's CommitLogs.
+// openPeers lets this broker and the other members of its replica group read each other's CommitLogs, and fetch missing files.
 func (b *Broker) openPeers() {
-	group := peerlog.Group{Self: b.addr, ID: b.cfg.Identity.ID, Live: b.liveMembers, Master: b.role.MasterAddr, SizeMin: b.groupSizeMin}
+	directory := b.cfg.readDirectory(b.store)
+	group := peerlog.Group{
+		Self: b.addr, ID: b.cfg.Identity.ID, Live: b.liveMembers, Master: b.role.MasterAddr,
+		SizeMin: func() int { return b.Config().groupSizeMin() },
+	}
 	if controllers := b.authority.Remote(); controllers != nil {
 		group.Enrolled = controllers.Addresses
 	}
@@ -23,11 +27,13 @@ func (b *Broker) openPeers() {
 		return ""
 	}
 	b.peers = peerlog.New(peerlog.Deps{
-		Log: b.store, Remoting: b.outgoing, Group: group, Logger: b.component("repair"), Identity: identity, Relearned: b.metadataRepaired,
+		Log: b.store, Remoting: b.outgoing, Group: group, Directory: directory, Logger: b.component("repair"), Identity: identity,
+		Relearned: b.metadataRepaired,
 	})
 	if err := b.peers.Unreadable(); err != nil {
 		b.conditions.Raise(condition.MetadataDamaged, err.Error())
 	}
+	b.openRefill(directory)
 }
 
 // peersRuntime adds to GET_BROKER_RUNTIME_INFO.
@@ -55,12 +61,21 @@ func (b *Broker) liveMembers(ctx context.Context) (map[int64]string, error) {
 	return others, nil
 }
 
-// groupSizeMin is the number of brokers that the keys of a static replica group imply.
-func (b *Broker) groupSizeMin() int {
-	q := b.settings.current().Live.Quorum
-	size := max(q.TotalReplicas, q.InSyncReplicas, 1)
-	if b.cfg.Replication.Role != AsyncMaster {
+// groupSizeMin is the number of brokers that the keys imply. In Controller mode the configured role has no effect.
+func (c Config) groupSizeMin() int {
+	size := max(c.Live.Quorum.TotalReplicas, c.Live.Quorum.InSyncReplicas, 1)
+	if c.Replication.Role != AsyncMaster && !c.Replication.Controller.Enabled {
 		return max(size, 2)
 	}
 	return size
+}
+
+func (c Config) readDirectory(files peerlog.ConfigFiles) peerlog.Directory {
+	return peerlog.ReadDirectory(files, peerlog.Keys{
+		Cluster: c.Identity.Cluster, Name: c.Identity.Name, SizeMin: c.groupSizeMin(), Controlled: c.Replication.Controller.Enabled,
+	})
+}
+
+func (c Config) directory() peerlog.Directory {
+	return c.readDirectory(peerlog.ClosedStore{FS: c.files(), Root: c.Store.RootDir})
 }

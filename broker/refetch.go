@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/internal/heal/logid"
-	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
 	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/broker/metasync"
@@ -145,10 +144,7 @@ func (c Config) opensWith(deps Deps, files []string) error {
 // mayEverCopy lets the start of a broker without other members fail at once.
 func (m *Member) mayEverCopy(ctx context.Context) error {
 	_, err := m.metadataSource(ctx)
-	c, s := m.given, m.given.metadataFiles()
-	expected := c.Replication.Role == Slave || c.Live.Quorum.TotalReplicas > 1 || c.Live.Quorum.InSyncReplicas > 1 ||
-		len(peerlog.ReadRemembered(s.FS, s.Root)) > 0
-	if c.Replication.Controller.Enabled && errors.Is(err, rejoin.ErrAlone) || !c.Replication.Controller.Enabled && !expected {
+	if controlled := m.given.Replication.Controller.Enabled; controlled && errors.Is(err, rejoin.ErrAlone) || !controlled && !m.given.directory().Expected() {
 		return err
 	}
 	return nil
@@ -160,7 +156,7 @@ func (m *Member) metadataSource(ctx context.Context) (addr string, err error) {
 	if err != nil {
 		return "", err
 	}
-	g, err := m.surveyGroup(ctx, s)
+	g, err := m.surveyGroup(ctx, m.given)
 	if m.authority == nil {
 		g.MinLog = m.given.durableAtCheckpoint()
 	}

@@ -1,20 +1,19 @@
 package broker
 
-import "github.com/quorate/quorate/broker/internal/heal/refill"
+import (
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/refill"
+)
 
 // openRefill precedes the first request, because consumers must wait for messages that a peer may have.
-func (b *Broker) openRefill() {
+func (b *Broker) openRefill(members peerlog.Directory) {
 	b.refill = refill.New(refill.Deps{
 		Store: b.store, Peers: b.peers, Topics: b.topics, Conditions: b.conditions,
 		Static: b.authority == nil, Fetch: b.cfg.AutoRepair, Logger: b.component("refill"),
-		ExpectsPeers: b.groupSizeMin() > 1 || len(b.peers.Remembered()) > 0 || b.peers.Unreadable() != nil,
+		ExpectsPeers: members.Expected(),
 	})
 }
 
 // repairsHoles reports whether a missing CommitLog file is fetched from a peer. A rejoin would wait for good if every member has
-// lost a file. In Controller mode the configured role does not say whether there is a peer.
-func (c Config) repairsHoles() bool {
-	q, role := c.Live.Quorum, c.Replication.Role
-	paired := !c.Replication.Controller.Enabled && (role == Slave || role == SyncMaster)
-	return c.AutoRepair && (paired || max(q.TotalReplicas, q.InSyncReplicas) > 1)
-}
+// lost a file.
+func (c Config) repairsHoles() bool { return c.AutoRepair && c.directory().Expected() }

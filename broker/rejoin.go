@@ -83,7 +83,7 @@ func (m *Member) mayEverRejoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if g, surveyErr := m.groupPeers().Survey(ctx); surveyErr == nil {
+	if g, surveyErr := m.groupPeers().QueryMembers(ctx, rejoin.Heard); surveyErr == nil {
 		if err := rejoin.Decide(m.addr, *m.refused, holdings, g); errors.Is(err, rejoin.ErrManual) {
 			return err
 		}

@@ -136,7 +136,7 @@ func (b *Broker) makeRoom(ctx context.Context, f *formerStore) error {
 		return fmt.Errorf("%s, but it is kept: it may have the only good copy of damaged messages", full)
 	}
 	if f.joining && !b.caughtUp() {
-		g, err := b.groupPeers().Survey(ctx)
+		g, err := b.groupPeers().QueryMembers(ctx, rejoin.Heard)
 		if err == nil {
 			err = rejoin.Covered(b.addr, rejoin.Holdings{Identity: b.logGuard.State().ID}, g)
 		}

@@ -29,7 +29,7 @@ type tailFetcher struct {
 // fetch implements store.Config.ContinueLog.
 func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, error) {
 	if t.scratch == nil {
-		if !end.Lost && !t.cfg.expectsReplicas() {
+		if !end.Lost && !t.cfg.directory().Expected() {
 			return nil, nil
 		}
 		t.leftOut = t.findSources(ctx)
@@ -63,7 +63,7 @@ const compareTimeout = 5 * time.Second
 // proven implements store.Config.ProvenLog. Records that no member vouches for stay as they are.
 func (t *tailFetcher) proven(ctx context.Context, from store.LogEnd) ([]byte, error) {
 	if t.scratch == nil {
-		if !t.cfg.Replication.Controller.Enabled && !t.cfg.expectsReplicas() {
+		if !t.cfg.Replication.Controller.Enabled && !t.cfg.directory().Expected() {
 			return nil, nil
 		}
 		search, cancel := ctx, func() {}
@@ -105,12 +105,6 @@ type lostTailError struct {
 }
 
 func (e lostTailError) Unwrap() error { return e.error }
-
-// expectsReplicas spares a lone broker the search for members.
-func (c Config) expectsReplicas() bool {
-	files, q := c.metadataFiles(), c.Live.Quorum
-	return c.Replication.Role != AsyncMaster || q.TotalReplicas > 1 || q.InSyncReplicas > 1 || len(peerlog.ReadRemembered(files.FS, files.Root)) > 0
-}
 
 // findSources returns why any member is left out.
 func (t *tailFetcher) findSources(ctx context.Context) (leftOut error) {

@@ -24,6 +24,7 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.RepairHoles = b.cfg.repairsHoles()
 	s, err := store.Open(cfg, b.deps.Logger)
 	if err != nil {
 		return nil, err
@@ -31,7 +32,7 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	if first {
 		files.Mark()
 	}
-	if c := b.cfg; !c.Replication.Controller.Enabled && c.mends() && c.expectsReplicas() { // before a master begins an epoch
+	if c := b.cfg; !c.Replication.Controller.Enabled && c.mends() && c.directory().Expected() { // before a master begins an epoch
 		if err := c.lostTail(s); err != nil {
 			s.Abandon()
 			return nil, errors.Join(err, s.Close())

@@ -308,15 +308,16 @@ func TestCrashWhileMetadataIsCopiedNeverLeavesItEmpty(t *testing.T) {
 func TestUnreadableMetadataStopsALoneBroker(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		for _, group := range []*cluster.Group{
-			rig.StaticGroup("static", 1, nil, crashableDisk), rig.ControlledGroup("controlled", 1, cluster.Keys{"inSyncReplicas": "1"}, crashableDisk),
+		for group, reason := range map[*cluster.Group]string{
+			rig.StaticGroup("static", 1, cluster.Keys{"brokerRole": "ASYNC_MASTER"}, crashableDisk):  "backup",
+			rig.ControlledGroup("controlled", 1, cluster.Keys{"inSyncReplicas": "1"}, crashableDisk): "no other member",
 		} {
 			g := rejoinGroup{group, t}
 			g.Stop(0)
 			g.garble(0, metadataFiles...)
 			err := g.Nodes[0].Launch()
 			require.ErrorContains(t, err, "topics.json")
-			require.ErrorContains(t, err, "no other member")
+			require.ErrorContains(t, err, reason)
 			require.Equal(t, "\x01garbled\x02", string(g.Nodes[0].ReadFile("config/topics.json")))
 		}
 	})

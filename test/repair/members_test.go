@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -179,4 +180,32 @@ func TestAnIncompleteListOfMembersGivesNothingUp(t *testing.T) {
 			})
 		})
 	}
+}
+
+// With ASYNC_MASTER, only the list of members says that there is a replica.
+func TestAMasterFetchesAMissingFileFromTheReplicaThatItRemembers(t *testing.T) {
+	for _, role := range []string{"ASYNC_MASTER", "SYNC_MASTER"} {
+		t.Run(role, func(t *testing.T) {
+			runAsyncPair(t, func(g *group) {
+				g.Nodes[0].Keys["brokerRole"] = role
+				g.Stop(0)
+				require.NoError(g, g.disk(0).Remove(g.logFile(0, fileBytes)))
+				g.Start(0)
+				g.requireDelivery(0)
+				g.awaitConditions(0)
+			})
+		})
+	}
+}
+
+func TestALoneSyncMasterWaitsForMetadataFromAReplica(t *testing.T) {
+	runStatic(t, 1, nil, func(g *group) {
+		g.Stop(0)
+		g.garble(0, "config/topics.json", "config/topics.json.bak")
+		require.NoError(g, g.Nodes[0].Launch())
+		cluster.Wait(g, func() bool {
+			return strings.Contains(fmt.Sprint(condition.FromRuntime(g.Runtime(0))), "no other member")
+		})
+		require.Equal(g, []condition.Kind{condition.MetadataDamaged}, g.conditions(0))
+	})
 }

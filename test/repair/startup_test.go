@@ -30,6 +30,13 @@ func (g *group) writeFile(id int, name string, content []byte) {
 	require.NoError(g, vfs.Replace(g.disk(id), path.Join(g.Nodes[id].Dir, name), content))
 }
 
+func (g *group) garble(id int, names ...string) {
+	g.Helper()
+	for _, name := range names {
+		g.writeFile(id, name, []byte("garbled"))
+	}
+}
+
 // The master's files are as after a crash between the deletion's record and its effect.
 func TestDamagedDeletionIsAppliedAfterItsRepair(t *testing.T) {
 	runStatic(t, 2, cluster.Keys{"inSyncReplicas": "1", "totalReplicas": "2"}, func(g *group) {

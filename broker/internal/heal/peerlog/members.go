@@ -39,12 +39,12 @@ type members struct {
 
 // Members returns the addresses of the other members of the replica group, sorted. Some of them may be down.
 func (c *Client) Members(ctx context.Context) []string {
-	addrs, _ := c.Census(ctx) // an incomplete list is as useful for finding a copy
+	addrs, _ := c.ListMembers(ctx) // an incomplete list is as useful for finding a copy
 	return addrs
 }
 
-// Census is Members for a caller that must know of every member. With an error, the addresses are only those that are known.
-func (c *Client) Census(ctx context.Context) (addrs []string, err error) {
+// ListMembers returns the addresses of the other members, sorted. If a member may be missing from them, it also returns why.
+func (c *Client) ListMembers(ctx context.Context) (addrs []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	g := c.deps.Group

@@ -36,10 +36,11 @@ var (
 type Deps struct {
 	Log *store.Store
 	// Identity returns the identity of the log, or "" while it has none or its replica group has not accepted it.
-	Identity func() string
-	Remoting *remoting.Client
-	Group    Group
-	Logger   *slog.Logger
+	Identity  func() string
+	Remoting  *remoting.Client
+	Group     Group
+	Directory Directory
+	Logger    *slog.Logger
 	// Relearned is called when Client.Unreadable has become nil.
 	Relearned func()
 }
@@ -67,64 +68,90 @@ type Range struct {
 	History               ha.History
 	// DamageEnd is set with ErrDamaged: where the member's next record that may be good begins.
 	DamageEnd int64
+
+	unproven int64 // see protocol.ReadLogResponse
 }
 
 // New returns a Client that knows the members that a static group had before. It starts nothing.
 func New(deps Deps) *Client {
 	c := &Client{deps: deps}
-	if deps.Group.Enrolled == nil {
-		c.restore()
-	}
+	c.restore(deps.Directory)
 	return c
 }
 
 // Read returns at most bytesMax bytes of the log of the member at addr, or one record if that is larger. from is the offset of a
 // record or a filler. With a bytesMax of 0 it returns only the bounds and epochs of a log that has this one's identity.
 func (c *Client) Read(ctx context.Context, addr string, from int64, bytesMax int) (Range, error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	var header protocol.ReadLogResponse
 	request := protocol.ReadLogRequest{From: from, BytesMax: int32(min(bytesMax, protocol.ReadLogBytesMax))}
-	body, err := remoting.InvokeTyped(ctx, c.deps.Remoting, addr, &request, nil, &header)
-	var r Range
-	switch {
-	case nameservers.Refused(err, protocol.RequestCodeNotSupported):
-		err = ErrUnsupported
-	case err == nil:
-		r, err = c.accept(request, header, body)
-	}
+	r, err := readLog(ctx, c.deps.Remoting, addr, c, request)
 	if err != nil {
 		return r, fmt.Errorf("broker %s: %w", addr, err)
 	}
 	return r, nil
 }
 
+func (c *Client) identity() (id string, fileBytes int64) {
+	return c.deps.Identity(), c.deps.Log.FileSize()
+}
+
+func (c *Client) sharedEnd(theirs ha.History) (end int64, related bool) {
+	return sharedEnd(c.deps.Log.History(), theirs)
+}
+
+// localLog is the log that a member's must be a copy of. It is consulted after the response, because a running broker's log may be
+// truncated during the request.
+type localLog interface {
+	identity() (id string, fileBytes int64)
+	// sharedEnd returns up to which offset a log with these epochs has the same records. related is false if that is unknown.
+	sharedEnd(theirs ha.History) (end int64, related bool)
+}
+
+// sharedEnd returns the end of the newest epoch that both logs began at the same offset. They are equal up to there. One identity is not
+// enough, because a former master may still have records that the group has replaced. An epoch has one writer, so its length in either
+// log does not matter.
+func sharedEnd(own, theirs ha.History) (end int64, related bool) {
+	return own.ConsistentPoint(math.MaxInt64, theirs, math.MaxInt64)
+}
+
+// readLog sends QUORATE_READ_LOG, and returns only bytes that belong to the local log too.
+func readLog(ctx context.Context, client *remoting.Client, addr string, local localLog, request protocol.ReadLogRequest) (Range, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	var header protocol.ReadLogResponse
+	body, err := remoting.InvokeTyped(ctx, client, addr, &request, nil, &header)
+	switch {
+	case nameservers.Refused(err, protocol.RequestCodeNotSupported):
+		return Range{}, ErrUnsupported
+	case err != nil:
+		return Range{}, err
+	}
+	return accept(local, request, header, body)
+}
+
 // accept checks that a response comes from a copy of the local log.
-func (c *Client) accept(request protocol.ReadLogRequest, h protocol.ReadLogResponse, body []byte) (Range, error) {
-	log := c.deps.Log
-	if own := c.deps.Identity(); own == "" || h.LogID != own {
+func accept(local localLog, request protocol.ReadLogRequest, h protocol.ReadLogResponse, body []byte) (Range, error) {
+	own, fileBytes := local.identity()
+	if own == "" || h.LogID != own {
 		if h.Begin == h.End { // a new member gets the identity only from its master
 			return Range{}, fmt.Errorf("%w: %w: its log is empty", ErrForeign, ErrNotHeld)
 		}
 		return Range{}, fmt.Errorf("%w: its log identity is %.64q, and this one's is %q", ErrForeign, h.LogID, own)
 	}
-	if h.FileBytes != log.FileSize() {
-		return Range{}, fmt.Errorf("%w: its mappedFileSizeCommitLog is %d, and this one's is %d", ErrForeign, h.FileBytes, log.FileSize())
+	if h.FileBytes != fileBytes {
+		return Range{}, fmt.Errorf("%w: its mappedFileSizeCommitLog is %d, and this one's is %d", ErrForeign, h.FileBytes, fileBytes)
 	}
 	history, err := decodeEpochs(h.Epochs)
 	if err != nil {
 		return Range{}, fmt.Errorf("invalid epochs in the response: %w", err)
 	}
-	r, from := Range{Begin: h.Begin, Confirmed: h.Confirmed, End: h.End, History: history}, request.From
+	r, from := Range{Begin: h.Begin, Confirmed: h.Confirmed, End: h.End, History: history, unproven: h.Unproven}, request.From
 	if request.BytesMax == 0 {
 		return r, nil
 	}
 	if from < h.Begin || from >= h.End {
 		return r, fmt.Errorf("%w: offset %d is outside its log [%d, %d)", ErrNotHeld, from, h.Begin, h.End)
 	}
-	// One identity is not enough: a former master may still have records that the group has replaced. The logs are equal up to
-	// the end of the newest epoch that both began at the same offset. An epoch has one writer, so its length here does not matter.
-	shared, related := log.History().ConsistentPoint(math.MaxInt64, history, h.End)
+	shared, related := local.sharedEnd(history)
 	switch {
 	case !related:
 		return r, fmt.Errorf("%w: the logs have no epoch in common", ErrForeign)

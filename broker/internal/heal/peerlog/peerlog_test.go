@@ -56,7 +56,7 @@ func TestBytesCountOnlyFromACopyOfThisLog(t *testing.T) {
 	} {
 		h := response{LogID: "ours", Epochs: `[{"Epoch":1,"Start":0},{"Epoch":3,"Start":1000}]`, FileBytes: testFileBytes, Confirmed: 2000, End: 2000}
 		c.change(&h)
-		r, err := newClient(t).accept(protocol.ReadLogRequest{From: c.from, BytesMax: 200}, h, make([]byte, 200))
+		r, err := accept(newClient(t), protocol.ReadLogRequest{From: c.from, BytesMax: 200}, h, make([]byte, 200))
 		require.ErrorIs(t, err, c.err, name)
 		require.Len(t, r.Bytes, c.bytes, name)
 	}
@@ -96,7 +96,7 @@ func TestReadOverTheWire(t *testing.T) {
 	})
 }
 
-func TestCensusKnowsMembersThatAreDown(t *testing.T) {
+func TestListedMembersIncludeThoseThatAreDown(t *testing.T) {
 	live, size := map[int64]string{1: "b", 2: "c"}, 3
 	var unlisted error
 	group := Group{
@@ -105,26 +105,29 @@ func TestCensusKnowsMembersThatAreDown(t *testing.T) {
 	}
 	expect := func(c *Client, complete bool, want ...string) {
 		t.Helper()
-		addrs, err := c.Census(t.Context())
+		addrs, err := c.ListMembers(t.Context())
 		require.Equal(t, want, addrs)
 		require.Equal(t, complete, err == nil, "%v", err)
 	}
 	unreachable := remoting.NewClient(remoting.ClientConfig{Dial: memnet.New().Dialer("10.0.0.3")}, slog.New(slog.DiscardHandler))
 	defer func() { require.NoError(t, unreachable.Close()) }()
 	log := newClient(t).deps.Log
-	static := New(Deps{Group: group, Log: log, Remoting: unreachable})
+	start := func(group Group, log *store.Store) *Client {
+		return New(Deps{Group: group, Log: log, Remoting: unreachable, Directory: ReadDirectory(log, Keys{})})
+	}
+	static := start(group, log)
 	expect(static, true, "b", "c")
 	live = map[int64]string{1: "b"}
 	expect(static, true, "b", "c")
-	expect(New(Deps{Group: group, Log: newClient(t).deps.Log, Remoting: unreachable}), false, "b")
-	expect(New(Deps{Group: group, Log: log, Remoting: unreachable}), true, "b", "c")
+	expect(start(group, newClient(t).deps.Log), false, "b")
+	expect(start(group, log), true, "b", "c")
 	unlisted = context.DeadlineExceeded
 	expect(static, false, "b", "c")
 
 	// The master is gone, and an operator has given this store its id. Then "c" gets another id.
 	promoted := group
 	promoted.Self, promoted.Master, promoted.SizeMin, unlisted, live = "b", func() string { return "b" }, func() int { return 1 }, nil, map[int64]string{3: "c"}
-	master := New(Deps{Group: promoted, Log: log, Remoting: unreachable})
+	master := start(promoted, log)
 	expect(master, true, "c")
 	require.Equal(t, live, master.Remembered())
 	live = map[int64]string{1: "b"}

@@ -3,16 +3,10 @@ package peerlog
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io/fs"
 	"maps"
-	"path"
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/storage/filesum"
-	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -36,39 +30,16 @@ const (
 	CompleteKey = "staticMembersComplete"
 )
 
-// ReadRemembered is Client.Remembered for a store that is not open. It returns none if the file is missing or unusable.
-func ReadRemembered(fsys vfs.FS, root string) map[int64]string {
-	saved, _ := decodeRegistry(filesum.Read(fsys, path.Join(root, "config", registryName))) // the running broker reports the error
-	return saved.Members
-}
-
-func decodeRegistry(content []byte, err error) (registry, error) {
-	var saved registry
-	if err == nil {
-		err = json.Unmarshal(content, &saved)
-	}
-	if err != nil {
-		return registry{}, err
-	}
-	return saved, nil
-}
-
-// restore loads the members of a static group.
-func (c *Client) restore() {
-	saved, err := decodeRegistry(c.deps.Log.ReadConfigFile(registryName))
-	if _, sideErr := c.deps.Log.ReadConfigFile(registryName + filesum.Suffix); errors.Is(err, fs.ErrNotExist) && errors.Is(sideErr, fs.ErrNotExist) {
-		saved, err = registry{Partial: true}, nil // without a side file, there never was a list
-	}
-	if err != nil {
-		err = fmt.Errorf("config/%s is unreadable, so members that are down are unknown (%w); start a member that has the list. "+
-			"If none has it, start every member, then delete config/%[1]s* here and restart", registryName, err)
-		c.unreadable.Store(&err)
+// restore adopts the members that a static group had before.
+func (c *Client) restore(d Directory) {
+	if d.unreadable != nil {
+		c.unreadable.Store(&d.unreadable)
 		c.saved.Members = map[int64]string{-1: ""} // differs from every list, so save replaces the file
 		return
 	}
-	c.members.add(c.withoutSelf(saved.Members))
-	c.partial.Store(saved.Partial)
-	c.saved = saved
+	c.members.add(c.withoutSelf(d.saved.Members))
+	c.partial.Store(d.saved.Partial)
+	c.saved = d.saved
 }
 
 // withoutSelf also checks the id, because an operator may have given this store another address, as when a replica is made the master.
@@ -92,7 +63,7 @@ func (c *Client) Complete() bool {
 	return c.deps.Group.Enrolled == nil && c.Unreadable() == nil && (c.deps.Group.ID == 0 || !c.partial.Load())
 }
 
-// learnIsDue reports whether this census should try to complete the list.
+// learnIsDue reports whether this call of ListMembers should try to complete the list.
 func (c *Client) learnIsDue(live map[int64]string) bool {
 	if c.Unreadable() != nil {
 		return true
@@ -114,7 +85,7 @@ func (c *Client) learn(ctx context.Context, live map[int64]string) {
 			err = json.Unmarshal([]byte(text), &theirs)
 		}
 		if err != nil || runtime[CompleteKey] != "true" {
-			continue // a later census asks again
+			continue // a later call asks again
 		}
 		own := c.members.list(true)
 		maps.DeleteFunc(theirs, func(id int64, _ string) bool { _, known := own[id]; return known }) // also if it is forgotten here
@@ -128,7 +99,7 @@ func (c *Client) learn(ctx context.Context, live map[int64]string) {
 	}
 }
 
-// saveSoon writes a changed list unless a write is in flight, because a census must not queue behind a slow disk. The next census
+// saveSoon writes a changed list unless a write is in flight, because ListMembers must not queue behind a slow disk. Its next call
 // repeats a write that was left out or has failed.
 func (c *Client) saveSoon() {
 	if !c.saving.TryLock() {

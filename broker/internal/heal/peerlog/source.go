@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/message"
@@ -19,62 +20,60 @@ type Source struct {
 	Addr string
 
 	client   *remoting.Client
-	epochs   string // as the member reports them
-	history  ha.History
-	unproven int64 // see protocol.ReadLogResponse
+	local    closedLog
+	history  ha.History // the member's epochs when the Source was opened
+	unproven int64      // see protocol.ReadLogResponse
 }
+
+// closedLog is the localLog of a store that is not open.
+type closedLog struct {
+	id        string
+	fileBytes int64
+	shared    int64 // up to where the member's log may be used
+}
+
+func (l closedLog) identity() (id string, fileBytes int64)         { return l.id, l.fileBytes }
+func (l closedLog) sharedEnd(ha.History) (end int64, related bool) { return l.shared, true }
 
 // OpenSource reads the epochs of the member at addr, which must have this log identity and file size.
 func OpenSource(ctx context.Context, client *remoting.Client, addr, identity string, fileBytes int64) (*Source, error) {
-	s := &Source{Addr: addr, client: client}
-	h, _, err := s.request(ctx, 0, 0)
+	local := closedLog{id: identity, fileBytes: fileBytes}
+	r, err := readLog(ctx, client, addr, local, protocol.ReadLogRequest{Unconfirmed: new(true)})
 	if err != nil {
 		return nil, err
 	}
-	if h.LogID != identity || h.FileBytes != fileBytes {
-		return nil, ErrForeign
-	}
-	if s.history, err = decodeEpochs(h.Epochs); err != nil {
-		return nil, fmt.Errorf("invalid epochs in the response: %w", err)
-	}
-	s.epochs, s.unproven = h.Epochs, h.Unproven
-	return s, nil
+	return &Source{Addr: addr, client: client, local: local, history: r.History, unproven: r.unproven}, nil
 }
 
-func (s *Source) request(ctx context.Context, from int64, bytesMax int32) (h protocol.ReadLogResponse, units []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	units, err = remoting.InvokeTyped(ctx, s.client, s.Addr, &protocol.ReadLogRequest{From: from, BytesMax: bytesMax, Unconfirmed: new(true)}, nil, &h)
-	return h, units, err
-}
-
-// read returns no bytes at the end of the member's log.
-func (s *Source) read(ctx context.Context, offset int64, bytesMax int32) ([]byte, error) {
-	h, units, err := s.request(ctx, offset, bytesMax)
+// read returns records from offset on that lie before shared, or none at the end of the member's log. It fails if the member's epochs
+// have changed, because the caller has computed shared from them.
+func (s *Source) read(ctx context.Context, offset, shared int64, bytesMax int32) ([]byte, error) {
+	local := s.local
+	local.shared = shared
+	r, err := readLog(ctx, s.client, s.Addr, local, protocol.ReadLogRequest{From: offset, BytesMax: bytesMax, Unconfirmed: new(true)})
 	switch {
-	case err != nil:
-		return nil, err
-	case h.Epochs != s.epochs:
+	case errors.Is(err, ErrForeign), err != nil && !errors.Is(err, ErrNotHeld):
+		return nil, fmt.Errorf("read offset %d: %w", offset, err)
+	case !slices.Equal(r.History.Entries(), s.history.Entries()):
 		return nil, errors.New("its epochs have changed during the repair")
-	case h.Damage != "":
-		return nil, fmt.Errorf("its copy of offset %d is damaged too: %.300s", offset, h.Damage)
-	case len(units) < message.BlankSize && offset < h.End:
-		return nil, fmt.Errorf("it cannot read offset %d of its log [%d, %d)", offset, h.Begin, h.End)
+	case len(r.Bytes) < message.BlankSize && offset < r.End:
+		return nil, fmt.Errorf("it cannot read offset %d of its log [%d, %d)", offset, r.Begin, r.End)
 	}
-	return units, nil
+	return r.Bytes, nil
 }
 
 // History returns the member's epochs.
 func (s *Source) History() ha.History { return s.history }
 
-// Record returns nil only for a filler and beyond the member's log. Mend would take any other record that the member lacks for a filler.
+// Record returns the record at offset, or nil for a filler and beyond the member's log. It fails for any other record that the member
+// lacks, which store.Mend would take for a filler. store.Mend compares the epochs itself, and also accepts logs without any.
 func (s *Source) Record(ctx context.Context, offset int64) ([]byte, error) {
-	units, err := s.read(ctx, offset, 1)
-	size, magic := message.RecordHead(units)
-	if len(units) == 0 || magic == message.MagicBlank {
+	records, err := s.read(ctx, offset, math.MaxInt64, 1)
+	size, magic := message.RecordHead(records)
+	if len(records) == 0 || magic == message.MagicBlank {
 		return nil, err
 	}
-	return units[:min(max(int(size), 0), len(units))], nil
+	return records[:min(max(int(size), 0), len(records))], nil
 }
 
 // Continuation returns the next records of the log that has the epochs own and ends at offset, or none. A member that has seen a later
@@ -97,10 +96,9 @@ func (s *Source) Proven(ctx context.Context, own ha.History, offset int64) ([]by
 
 // shared reads the part of the member's log that belongs to the epochs own too.
 func (s *Source) shared(ctx context.Context, own ha.History, offset int64) ([]byte, error) {
-	shared, related := own.ConsistentPoint(math.MaxInt64, s.history, math.MaxInt64)
+	shared, related := sharedEnd(own, s.history)
 	if !related || offset >= shared {
 		return nil, nil
 	}
-	units, err := s.read(ctx, offset, protocol.ReadLogBytesMax)
-	return units[:min(int64(len(units)), shared-offset)], err
+	return s.read(ctx, offset, shared, protocol.ReadLogBytesMax)
 }

@@ -25,7 +25,7 @@ const (
 
 	// fileName, in config/, lists the members that had missing messages. A restart must wait for them even if no NameServer lists them.
 	fileName = "refill.json"
-	// unlisted stands for the members that an incomplete census may have missed.
+	// unlisted stands for the members that an incomplete list may have missed.
 	unlisted = ""
 	// nothing is member.begin for a log without the file that precedes this broker's.
 	nothing = math.MaxInt64

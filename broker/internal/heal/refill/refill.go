@@ -37,7 +37,7 @@ const (
 
 // Peers are the other members of the replica group (peerlog.Client).
 type Peers interface {
-	Census(ctx context.Context) ([]string, error)
+	ListMembers(ctx context.Context) ([]string, error)
 	Read(ctx context.Context, addr string, from int64, bytesMax int) (peerlog.Range, error)
 }
 
@@ -50,7 +50,7 @@ type Deps struct {
 	Peers      Peers
 	Topics     Topics
 	Conditions *condition.Set
-	Static     bool // the roles are configured, so a census costs no request and a broker may be alone
+	Static     bool // the roles are configured, so listing the members costs no request and a broker may be alone
 	Fetch      bool // enableAutoRepair
 	Logger     *slog.Logger
 	// ExpectsPeers says that a static broker's configuration or its last run implies other members.
@@ -118,7 +118,7 @@ func (k *Keeper) survey(ctx context.Context) {
 			return
 		}
 	}
-	addrs, err := k.deps.Peers.Census(ctx)
+	addrs, err := k.deps.Peers.ListMembers(ctx)
 	if err != nil { // a member that is down may be missing from the list
 		addrs = append(addrs, k.members.holders(nothing)...)
 	}

@@ -1,21 +1,16 @@
 package rejoin
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/heal/logid"
-	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/vfs"
-	"github.com/quorate/quorate/protocol"
 )
 
 // Suffixes of files in config/.
@@ -75,45 +70,6 @@ func MetadataSource(addr string, identity logid.ID, g Group) (string, error) {
 		return "", ErrAlone
 	}
 	return "", fmt.Errorf("%w: %s", verdict, strings.Join(reasons, "; "))
-}
-
-// SurveyAll is Survey that also asks the members that send no heartbeats, because one that waits for metadata itself sends none.
-func (p Peers) SurveyAll(ctx context.Context) (Group, error) {
-	g, err := p.listed(ctx)
-	if err != nil {
-		return g, err
-	}
-	for i := range g.Members {
-		g.Members[i].Alive = true
-	}
-	p.queryAll(ctx, g)
-	return g, nil
-}
-
-// SurveyStatic is Survey for a group without Controllers. Its members are those that the first responding NameServer lists, and the
-// remembered ones. Its master has the id 0. If no NameServer responds, it returns the remembered members together with the error.
-func (p Peers) SurveyStatic(ctx context.Context, nameServers []string, remembered map[int64]string) (g Group, err error) {
-	addrs := map[int64]string{}
-	maps.Copy(addrs, remembered)
-	for _, ns := range nameServers {
-		ask, cancel := context.WithTimeout(ctx, askTimeout)
-		body, askErr := nameservers.Get[protocol.GetBrokerMemberGroupResponseBody](ask, p.Client, ns,
-			&protocol.GetBrokerMemberGroupRequest{ClusterName: p.Cluster, BrokerName: p.Broker})
-		cancel()
-		if askErr != nil {
-			err = errors.Join(err, fmt.Errorf("ask the NameServer %s: %w", ns, askErr))
-			continue
-		}
-		if err = nil; body.BrokerMemberGroup != nil {
-			maps.Copy(addrs, body.BrokerMemberGroup.BrokerAddrs)
-		}
-		break
-	}
-	for _, id := range slices.Sorted(maps.Keys(addrs)) {
-		g.Members = append(g.Members, Member{ID: ha.BrokerID(id), Addr: addrs[id], InSet: true, Alive: true})
-	}
-	p.queryAll(ctx, g)
-	return g, err
 }
 
 // CopyMetadata copies some files of config/, with their backups and journals, to the same place in another file system.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,14 +13,16 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/authority"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
-// askTimeout bounds each step of a survey, so that a silent host only delays the decision.
+// askTimeout bounds each request, so that a silent host only delays the decision.
 const askTimeout = 2 * time.Second
 
 var errSilent = errors.New("the Controllers do not hear its heartbeats")
@@ -27,35 +30,46 @@ var errSilent = errors.New("the Controllers do not hear its heartbeats")
 // Peers is the link of the broker at Addr to its Controllers and to the other members.
 type Peers struct {
 	Cluster, Broker, Addr string
-	Controllers           *authority.Remote
 	Client                *remoting.Client
+	// Controllers is nil in a static group, whose members Directory lists with the help of the NameServers.
+	Controllers *authority.Remote
+	Directory   peerlog.Directory
+	NameServers *nameservers.List
 }
 
-// Survey asks the Controllers, then the master, then the other members. In this order a member that keeps up has reached the offset
-// that the master reported.
-func (p Peers) Survey(ctx context.Context) (Group, error) {
-	g, err := p.listed(ctx)
-	if err != nil {
-		return g, err
+// Scope says which members QueryMembers asks for their state.
+type Scope int
+
+const (
+	// Heard are the members whose heartbeats reach the Controllers. In a static group these are all.
+	Heard Scope = iota
+	// All includes those that send no heartbeats, such as one that waits for metadata itself.
+	All
+)
+
+// QueryMembers lists the members, and then asks the master and after it the others for their state. In this order a member that keeps up
+// has reached the offset that the master reported. If the list cannot be completed, it returns the known members together with the error.
+func (p Peers) QueryMembers(ctx context.Context, scope Scope) (Group, error) {
+	list := p.listed
+	if p.Controllers == nil {
+		list = p.listedStatic
 	}
-	p.queryAll(ctx, g)
-	return g, nil
-}
-
-func (p Peers) queryAll(ctx context.Context, g Group) {
+	g, err := list(ctx)
 	for _, master := range []bool{true, false} {
 		var wg sync.WaitGroup
 		for i := range g.Members {
-			if m := &g.Members[i]; (m.ID == g.Master) == master && m.Alive && m.Addr != p.Addr {
+			if m := &g.Members[i]; (m.ID == g.Master) == master && (m.Alive || scope == All) && m.Addr != p.Addr {
 				wg.Go(func() { m.Err = p.query(ctx, m) })
 			}
 		}
 		wg.Wait()
 	}
+	return g, err
 }
 
-// Reserve takes a new broker id if Decide allows the store to be set aside. The id is read before the survey and taken after it, and the
-// Controllers give it to one broker only. Of two members that decide at the same time, one therefore fails here, and next time sees the other.
+// Reserve takes a new broker id if Decide allows the store to be set aside. The id is read before the members are queried and taken after that,
+// and the Controllers give it to one broker only. Of two members that decide at the same time, one therefore fails here, and next time sees
+// the other.
 func (p Peers) Reserve(ctx context.Context, cause Cause, store Holdings) (Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*askTimeout)
 	defer cancel()
@@ -63,7 +77,7 @@ func (p Peers) Reserve(ctx context.Context, cause Cause, store Holdings) (Plan, 
 	if err != nil {
 		return Plan{}, err
 	}
-	g, err := p.Survey(ctx)
+	g, err := p.QueryMembers(ctx, Heard)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -165,6 +179,15 @@ func (p Peers) listed(ctx context.Context) (g Group, err error) {
 	}
 	slices.SortFunc(g.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return g, nil
+}
+
+// listedStatic returns a static group without the members' own reports. Its master has the id 0, and every member counts as in sync.
+func (p Peers) listedStatic(ctx context.Context) (g Group, err error) {
+	addrs, err := p.Directory.Members(ctx, p.Client, p.NameServers.Addrs())
+	for _, id := range slices.Sorted(maps.Keys(addrs)) {
+		g.Members = append(g.Members, Member{ID: ha.BrokerID(id), Addr: addrs[id], InSet: true, Alive: true})
+	}
+	return g, err
 }
 
 func (p Peers) query(ctx context.Context, m *Member) error {

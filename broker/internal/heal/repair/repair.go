@@ -41,7 +41,7 @@ const (
 
 // Peers reads the other members' logs (peerlog.Client).
 type Peers interface {
-	Census(ctx context.Context) (addrs []string, err error)
+	ListMembers(ctx context.Context) (addrs []string, err error)
 	Read(ctx context.Context, addr string, from int64, bytesMax int) (peerlog.Range, error)
 }
 

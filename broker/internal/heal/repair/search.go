@@ -58,7 +58,7 @@ func newSearch(peers Peers) *search { return &search{peers: peers, silent: map[s
 // error is a *miss.
 func (s *search) find(ctx context.Context, from, end int64, use func(addr string, units []byte) error) error {
 	if !s.listed {
-		s.members, s.unknown = s.peers.Census(ctx)
+		s.members, s.unknown = s.peers.ListMembers(ctx)
 		s.listed = true
 	}
 	var requests sync.WaitGroup
