@@ -29,7 +29,7 @@ func testFunctions(t *testing.T) map[string]bool {
 
 func TestDocsNameTestsThatExist(t *testing.T) {
 	tests, named := testFunctions(t), false
-	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "docs/development/rules/*.md", "docs/development/testing/*.md", "test/*/README.md"} {
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "docs/development/testing/*.md", "test/*/README.md"} {
 		pages, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)

@@ -90,7 +90,7 @@ func (l *moveLedger) noteUnfinishedSlot() {
 	l.unfinishedSlot, l.stopped = time.UnixMilli(int64(binary.BigEndian.Uint64(checkpoint))), time.Now()
 }
 
-// allowSplitPops applies the limit in docs/development/rules/rocketmq.md: RocketMQ's ack leaves the timer wheel a second after its checkpoint, and
+// allowSplitPops applies the limit in docs/reference/rocketmq-data.md: RocketMQ's ack leaves the timer wheel a second after its checkpoint, and
 // is not matched with it if Quorate stops in between.
 func (l *moveLedger) allowSplitPops(stopping time.Time) {
 	maps.DeleteFunc(l.cancelled, func(body string, due time.Time) bool {
