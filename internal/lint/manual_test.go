@@ -9,30 +9,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// manualWordsMax keeps the pages that users read short enough to be read.
-const manualWordsMax = 54000
+// docsWordsMax keeps the hand-written documentation short enough to be read.
+const docsWordsMax = 140000
 
-// manualPages returns the pages that users read, without the generated references.
-func manualPages(files map[string]string) (pages []string) {
+func TestDocsAreShort(t *testing.T) {
 	generated := []string{"docs/cli.md", "docs/configuration.md", "docs/request-codes.md"}
-	for name := range files {
-		if path.Ext(name) == ".md" && strings.HasPrefix(name, "docs/") && !strings.HasPrefix(name, "docs/development/") && !slices.Contains(generated, name) {
-			pages = append(pages, name)
+	words := 0
+	for name, text := range trackedTexts(t) {
+		page := name == "CHANGELOG.md" || strings.HasPrefix(name, "docs/") && path.Ext(name) == ".md"
+		if page && !strings.HasSuffix(name, ".zh-CN.md") && !slices.Contains(generated, name) {
+			words += len(strings.Fields(text))
 		}
 	}
-	return pages
+	require.LessOrEqual(t, words, docsWordsMax, "state each fact once, and put internal details into the comments of their code")
 }
 
-func TestManualIsShortAndIndexed(t *testing.T) {
+func TestManualIsIndexed(t *testing.T) {
 	files := trackedTexts(t)
-	words := len(strings.Fields(files["README.md"] + files["README.zh-CN.md"]))
-	for _, name := range manualPages(files) {
-		words += len(strings.Fields(files[name]))
-		if name != "docs/README.md" {
-			require.Contains(t, files["docs/README.md"], "]("+strings.TrimPrefix(name, "docs/")+")", "list %s in the index", name)
+	for name := range files {
+		page, inDocs := strings.CutPrefix(name, "docs/")
+		if inDocs && path.Ext(page) == ".md" && page != "README.md" && !strings.HasPrefix(page, "development/") {
+			require.Contains(t, files["docs/README.md"], "]("+page+")", "list %s in the index", name)
 		}
 	}
-	require.LessOrEqual(t, words, manualWordsMax, "move finer rules to docs/development")
 }
 
 // A runbook's section with commands in a numbered step must be named by a test that reads it.
