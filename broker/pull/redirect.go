@@ -87,6 +87,7 @@ func (o *op) concludeMove() {
 
 // ignoresMoves reports whether the client would answer PULL_OFFSET_MOVED with the same pull for ever. An older Java push consumer that
 // is broadcasting reads its former offset from its file again. It does follow the next offset of any other response, and keeps its buffer.
+// See https://github.com/apache/rocketmq/issues/7740.
 func (o *op) ignoresMoves() bool {
 	if c := o.x.Command; c.Language != protocol.Java || c.Version >= protocol.Version5_3_1 || o.place.physical {
 		return false
