@@ -32,7 +32,7 @@ func (b *Broker) whenOnline(run func(context.Context) error) func(context.Contex
 // BrokerPreOnlineService): a master takes over what its replicas have done meanwhile, a replica follows its master. Nothing
 // of it is a reason to stay away for ever, but that another broker has its id.
 func (b *Broker) comeOnline(ctx context.Context) error {
-	b.awaitNewLog(ctx)
+	b.settings.AwaitNewLog(ctx)
 	b.role.AwaitPlace(ctx)
 	ha, q := b.cfg.Replication.HA, b.cfg.Live.Quorum
 	if ha.SlaveActing && !ha.SkipPreOnline && q.TotalReplicas > 1 && b.nameServers.Configured() {
@@ -149,6 +149,6 @@ func (b *Broker) duties() map[string]string {
 	b.lostTailRuntime(table)
 	b.certificateRuntime(table)
 	b.configFileRuntime(table)
-	b.clusterSettingsRuntime(table)
+	b.settings.Report().AddTo(table)
 	return table
 }

@@ -11,5 +11,5 @@ func (b balancing) BalanceDelay() time.Duration {
 	if _, err := b.authority.Current(); err == nil && b.scaling.Claimed() {
 		return 0
 	}
-	return b.settings.current().Live.MasterBalanceDelay
+	return b.settings.Current().Live.MasterBalanceDelay
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/backup/tier"
 	"github.com/quorate/quorate/broker/internal/control/access"
 	"github.com/quorate/quorate/broker/internal/control/deletion"
+	"github.com/quorate/quorate/broker/internal/control/liveconfig"
 	"github.com/quorate/quorate/broker/internal/control/loglevel"
 	"github.com/quorate/quorate/broker/internal/control/quota"
 	"github.com/quorate/quorate/broker/internal/control/scaling"
@@ -96,7 +97,7 @@ type Deps struct {
 	// NameServersStartLater keeps Open from waiting for the cluster settings: the NameServers are in this process.
 	NameServersStartLater bool
 
-	clusterLayer *clusterLayer // set by withClusterSettings
+	clusterLayer *liveconfig.Layer[Config] // set by withClusterSettings
 }
 
 // Broker is one broker node. New takes its files; Run serves; Close gives the files back.
@@ -161,20 +162,18 @@ type Broker struct {
 	outgoing     *remoting.Client
 	nameServers  *nameservers.List
 	registrar    *register.Registrar
-	settings     *settings
+	settings     *liveconfig.Keeper[Config]
 	logLevel     loglevel.Handler
 	router       *remoting.Router
 	started      time.Time
 
-	scaling          *scaling.Keeper
-	mirror           *mirrortarget.Keeper
-	logical          *logical.Queues
-	sendGate         sendgate.Gate
-	replicaFeatures  feature.Replicas
-	lost             losses
-	newLogHeld       atomic.Bool // see holdNewLog
-	archiveElsewhere atomic.Bool // see followBucket
-	fileUnrepaired   bool        // repairFiles had to leave a damaged file
+	scaling         *scaling.Keeper
+	mirror          *mirrortarget.Keeper
+	logical         *logical.Queues
+	sendGate        sendgate.Gate
+	replicaFeatures feature.Replicas
+	lost            losses
+	fileUnrepaired  bool // repairFiles had to leave a damaged file
 }
 
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
@@ -235,8 +234,7 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 	if err := b.resumeDeletions(); err != nil {
 		return nil, err
 	}
-	b.settings = newSettings(b)
-	b.holdNewLog()
+	b.settings.HoldNewLog()
 	b.openPeers()
 	b.openRepair()
 	if err := b.openMetrics(); err != nil {
@@ -396,6 +394,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	if err = b.openRole(); err != nil {
 		return err
 	}
+	b.openSettings()
 	w := b.cfg.Write
 	w.StillLeads = b.stillLeads()
 	if b.authority != nil {
@@ -404,7 +403,7 @@ func (b *Broker) openWriting(host netip.AddrPort) (err error) {
 	if b.cfg.Produce.SlaveNotAvailable == "4x" {
 		w.NoReplica = b.role.NoReplica
 	}
-	b.pipeline = write.New(w, b.store, b.masterships())
+	b.pipeline = write.New(w, b.store, b.settings.Masterships())
 	b.pipeline.Reload(b.cfg.Live.Write)
 	b.bridge = escape.New(b.cfg.Escape, escape.Deps{
 		Broker: b.cfg.Identity.Name, ID: b.cfg.Identity.ID, NameServerList: b.nameServers, Invoker: b.outgoing, Logger: b.component("escape"),
@@ -548,7 +547,7 @@ func (b *Broker) Ready() <-chan struct{} { return b.registrar.Ready() }
 func (b *Broker) All() <-chan struct{} { return b.registrar.All() }
 
 // Config is the configuration the broker runs with now.
-func (b *Broker) Config() Config { return b.settings.current() }
+func (b *Broker) Config() Config { return b.settings.Current() }
 
 // Store is the storage engine, for health and metrics.
 func (b *Broker) Store() *store.Store { return b.store }

@@ -30,13 +30,18 @@ func (b *Broker) keepFile(ctx context.Context, end int64) error {
 	if err := b.clock.Doubt(); err != nil && !b.deletionForced() {
 		return err
 	}
-	if err := cmp.Or(b.awaitsSettings(), b.awaitsBucket()); err != nil && b.store.DiskFull() == nil {
+	if err := cmp.Or(b.settings.AwaitsSettings(), b.settings.AwaitsBucket()); err != nil && b.store.DiskFull() == nil {
 		return err
 	}
 	if err := b.awaitsHandOver(ctx); err != nil {
 		return err
 	}
 	return b.awaitsArchive(ctx, end)
+}
+
+// mayExpire reports whether the clock and the retention settings can be trusted to delete anything for its age.
+func (b *Broker) mayExpire() bool {
+	return b.clock.Doubt() == nil && b.settings.AwaitsSettings() == nil
 }
 
 // memberClocks is wallclock.Members. Every Quorate release reports its time; RocketMQ brokers do not, and have no vote.

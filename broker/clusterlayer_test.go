@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/broker/internal/control/liveconfig"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/vfs"
@@ -29,8 +30,7 @@ func startWith(t *testing.T, c Config, deps Deps, values clustersettings.Values)
 	b, err := New(c, deps)
 	require.NoError(t, err, "%v", values)
 	defer func() { require.NoError(t, b.Close()) }()
-	l := b.settings.layer()
-	return b.Config(), l.report(b.Config())
+	return b.Config(), b.settings.Report()
 }
 
 func TestNoClusterSettingStopsAStart(t *testing.T) {
@@ -53,22 +53,22 @@ func TestNoClusterSettingStopsAStart(t *testing.T) {
 			own := layerTestConfig()
 			running, report := startWith(t, own, Deps{}, clustersettings.Values{key: value})
 			if report.Keys[key].State == clustersettings.Rejected {
-				canonical = own.texts()[key]
+				canonical = liveconfig.Texts(own)[key]
 			}
-			require.Equal(t, canonical, running.texts()[key], "%s=%s: %v", key, value, report.Keys)
+			require.Equal(t, canonical, liveconfig.Texts(running)[key], "%s=%s: %v", key, value, report.Keys)
 		}
 	}
 }
 
 func TestMergeLeavesTheOwnConfigurationAlone(t *testing.T) {
-	l := clusterLayer{own: DefaultConfig()}
-	before, ones := l.own.texts(), clustersettings.Values{}
+	own := DefaultConfig()
+	before, ones := liveconfig.Texts(own), clustersettings.Values{}
 	for _, key := range clustersettings.Keys() {
 		ones[key] = map[bool]string{true: "false", false: "100"}[before[key] == "true"]
 	}
-	_, err := l.merge(ones)
+	_, err := liveconfig.Merge(own, ones)
 	require.Error(t, err, "some keys do not take a number")
-	require.Equal(t, before, l.own.texts())
+	require.Equal(t, before, liveconfig.Texts(own))
 }
 
 func TestPrecedenceOfClusterSettings(t *testing.T) {

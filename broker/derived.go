@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/metasync"
+	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"
@@ -159,7 +160,7 @@ func (b *Broker) backedUpFiles() (files []backedUpFile) {
 	for _, d := range b.derivedStates() {
 		files = append(files, d.files...)
 	}
-	return append(files, b.clusterSettingsFile())
+	return append(files, backedUpFile{name: clustersettings.FileName, encode: b.settings.Encoded})
 }
 
 func (b *Broker) derivedRuntime(table map[string]string) {

@@ -56,7 +56,7 @@ func (b *Broker) watchHealth(ctx context.Context) error {
 		watched += healthPeriod
 		b.checkDisk(disk.Stands(watched, b.store.Durable().Load(), b.store.Appended().Load()))
 		b.checkForcedDeletion()
-		b.checkSettingsGuards()
+		b.settings.CheckConditions()
 		b.checkConnections()
 		if dirs := b.logGuard.Lost(); len(dirs) > 0 {
 			b.conditions.Raise(condition.MessagesTruncated, fmt.Sprintf("see %s (%d in all)", dirs[0], len(dirs)))
@@ -64,7 +64,7 @@ func (b *Broker) watchHealth(ctx context.Context) error {
 			b.conditions.Clear(condition.MessagesTruncated)
 		}
 		unanswered := b.registrar.Unanswered()
-		b.setCondition(condition.NameServersUnreachable, unanswered >= nameServersLostAfter, "no registration for %s", unanswered.Round(time.Second))
+		b.conditions.Update(condition.NameServersUnreachable, unanswered >= nameServersLostAfter, "no registration for %s", unanswered.Round(time.Second))
 		if unanswered >= nameServersDoubtAfter {
 			doubted = time.Now()
 		}
@@ -86,29 +86,21 @@ func (b *Broker) watchFiles(ctx context.Context) {
 	}
 }
 
-func (b *Broker) setCondition(kind condition.Kind, active bool, detail string, args ...any) {
-	if active {
-		b.conditions.Raise(kind, fmt.Sprintf(detail, args...))
-	} else {
-		b.conditions.Clear(kind)
-	}
-}
-
 // checkDisk takes how long the CommitLog has had unflushed data without any progress.
 func (b *Broker) checkDisk(stands time.Duration) {
 	failed, full := b.store.WriteFailed(), b.store.DiskFull()
-	b.setCondition(condition.WriteFailed, failed != nil, "%v", failed)
-	b.setCondition(condition.DiskFull, full != nil, "%v", full)
+	b.conditions.Update(condition.WriteFailed, failed != nil, "%v", failed)
+	b.conditions.Update(condition.DiskFull, full != nil, "%v", full)
 	fsync := b.store.FsyncTimes().Sustained
 	slow := fsync >= fsyncSlow || fsync >= fsyncSuspect && b.health.slowDisk.outpaced.Load()
-	b.setCondition(condition.SlowFsync, slow && failed == nil, "the last three took at least %s each", fsync.Round(100*time.Millisecond))
+	b.conditions.Update(condition.SlowFsync, slow && failed == nil, "the last three took at least %s each", fsync.Round(100*time.Millisecond))
 	limit := b.cfg.Replication.HA.Stall
 	if !b.cfg.SyncFlush {
 		stands -= b.cfg.Store.FlushInterval
 	}
 	// A disk that is known to be slow is not reported as stalled anew during each fsync.
 	stalled := limit > 0 && stands > max(limit, 2*fsync) && failed == nil
-	b.setCondition(condition.DiskStalled, stalled, "nothing was flushed for %s", stands.Round(time.Second))
+	b.conditions.Update(condition.DiskStalled, stalled, "nothing was flushed for %s", stands.Round(time.Second))
 }
 
 // checkForcedDeletion returns for how long forced deletion has been due, and whether it is. The condition lasts until the disk has
@@ -121,7 +113,7 @@ func (b *Broker) checkForcedDeletion() (since time.Duration, due bool) {
 	if p.Near && !active { // a member that has restarted or rejoined is no healthier than before
 		_, active = b.store.LacksUnexpired()
 	}
-	b.setCondition(condition.ForcedDeletion, active, "%.1f %% used, and the limit is %d %%", p.UsedPercent, p.LimitPercent)
+	b.conditions.Update(condition.ForcedDeletion, active, "%.1f %% used, and the limit is %d %%", p.UsedPercent, p.LimitPercent)
 	if !p.Due {
 		b.health.forcedSince = time.Time{}
 		return 0, false

@@ -3,11 +3,9 @@ package broker
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/state/paging"
-	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/handlers/diagnostics"
 	"github.com/quorate/quorate/internal/handlers/keyroute"
 	"github.com/quorate/quorate/protocol"
@@ -17,11 +15,9 @@ import (
 // inspectRoutes serves the diagnostic requests that the console uses.
 func (b *Broker) inspectRoutes() []remoting.Route {
 	return []remoting.Route{
-		remoting.Handle(remoting.Admin, b.setAddresses),
 		b.clients.ListRoute(),
 		b.transactions.ListRoute(),
 		remoting.Handle(remoting.Admin, b.configSources),
-		remoting.Handle(remoting.Admin, b.checkConfig),
 		remoting.Handle(remoting.Admin, b.setLogLevel),
 		remoting.Handle(remoting.Admin, b.deps.OpenPorts.Reply),
 		diagnostics.Route(b.currentExporter),
@@ -30,19 +26,7 @@ func (b *Broker) inspectRoutes() []remoting.Route {
 }
 
 func (b *Broker) configSources(ctx context.Context, _ remoting.Call[protocol.GetConfigSourcesRequest]) (*remoting.Reply, error) {
-	body := protocol.ConfigSources{Sources: map[string]string{}, LogLevel: strings.ToLower(b.logLevel.Level(ctx).String())}
-	maps.Copy(body.Sources, b.deps.Origins)
-	initial, current := b.settings.initial, b.settings.layer().own.Live
-	before := conf.Fields(&initial)
-	for i, f := range conf.Fields(&current) {
-		if f.Text() != before[i].Text() {
-			body.Sources[f.Key] = "updateBrokerConfig"
-		}
-	}
-	l := b.settings.layer()
-	for key := range l.saved.Started.With(l.saved.Accepted, reloadableKeys()...) {
-		body.Sources[key] = "cluster config"
-	}
+	body := protocol.ConfigSources{Sources: b.settings.Sources(), LogLevel: strings.ToLower(b.logLevel.Level(ctx).String())}
 	return paging.Reply(body, nil)
 }
 

@@ -210,7 +210,7 @@ func (b *Broker) rewindAfterElection(v group.View, led ha.MasterEpoch) {
 	b.rewinds.Reset()
 	b.reportMoves(b.lowerCopiedOffsets(ahead)...)
 	tail, begun := b.doubtfulTail(), b.store.History().Last()
-	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.current().Live.Quorum.InSyncReplicas < 2
+	oneCopy := !b.cfg.Replication.Controller.AllAck && b.settings.Current().Live.Quorum.InSyncReplicas < 2
 	switch {
 	case b.justRestored():
 		b.expectRewinds(causeRestored)

@@ -47,7 +47,7 @@ func (b *Broker) newExporter() (*exporter.Server, error) {
 		Tier:       b.tierStatus,
 		Mirror:     b.mirror.Status,
 		Lag:        b.cfg.Lag, QueueEntries: b.store.SampleQueueEntries,
-		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
+		Permission: func() int32 { return b.settings.Current().Live.Produce.BrokerPermission },
 	}, b.component("metrics"))
 	if err != nil {
 		return nil, err

@@ -54,6 +54,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 			Registry: b.clients, Progress: b.offsets, Records: b.messages, BrokerName: name, BrokerAddr: b.addr,
 			Group: b.role, Locks: b.locks, Pulls: b.pulling, Origins: b.access, Rewinds: b.rewinds,
 		}).Routes(),
+		b.settings.Routes(),
 		b.inspectRoutes(),
 		(&resolve.Handlers{
 			Topics: b.topics, Groups: b.groups, Announcer: b.registrar, Replica: b.role.Replica, BrokerName: name,

@@ -94,7 +94,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 	g.Add("scrub", b.repair.Scrub)
 	g.Add("refill", b.refill.Run)
 	g.Add("NameServer discovery", func(ctx context.Context) error { b.nameServers.Run(ctx); return nil })
-	g.Add("cluster settings", b.followClusterSettings)
+	g.Add("cluster settings", b.settings.Run)
 	g.Add("term", b.role.Hold)
 	if l.HA != nil {
 		g.Add("HA port", func(ctx context.Context) error { return b.role.Serve(ctx, l.HA) })

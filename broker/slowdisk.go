@@ -69,7 +69,7 @@ func (b *Broker) watchSlowDisk(ctx context.Context) {
 		}
 		// This follows the update of shared, so that no heartbeat has the one without the other.
 		unreadable := b.repair.Unreadable()
-		b.setCondition(condition.ReadErrors, hangs || unreadable != "", "%s", cmp.Or(unreadable, "a read has not returned for several seconds"))
+		b.conditions.Update(condition.ReadErrors, hangs || unreadable != "", "%s", cmp.Or(unreadable, "a read has not returned for several seconds"))
 	}
 }
 

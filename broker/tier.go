@@ -28,12 +28,11 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 		Client: b.outgoing, Host: host, Static: static, Ignore: b.cfg.IgnoreUnsupportedState, Now: b.cfg.Store.Now, Logger: b.component("tier"),
 	})
 	if err == nil {
-		err = b.checkMovedBucket()
+		err = b.deps.clusterLayer.PrepareTier(b.cfg, b.tier)
 	}
 	if err != nil {
 		return err
 	}
-	b.expectBucket(*b.deps.clusterLayer)
 	if b.messages = b.tier.Archive; !static || b.cfg.Replication.Role == Slave || !b.cfg.Tier.On() {
 		return nil
 	}
@@ -78,7 +77,7 @@ func (b *Broker) awaitsArchive(ctx context.Context, end int64) error {
 // tierStatus does no I/O.
 func (b *Broker) tierStatus() protocol.TierStatus {
 	s := b.tier.Status()
-	s.LocalHours = int64(b.settings.current().Live.Retention.ReservedHours)
+	s.LocalHours = int64(b.settings.Current().Live.Retention.ReservedHours)
 	if s.URL != "" && s.BackupIntervalMillis > 0 && !s.ReadOnly && b.access.KeyGenerated() {
 		s.Warnings = append(s.Warnings, "the passwords in the backup are encrypted with a key that only config/aclKeys.json has, so a restore "+
 			"locks every user out; set clusterKeyFile or innerClientAuthenticationCredentials, and keep a copy of it elsewhere")

@@ -14,9 +14,9 @@ func (b *Broker) openTimers(host netip.AddrPort) (err error) {
 		Replica: b.role.Replica, Master: b.role.TrustedMaster, DedupWindow: b.cfg.Produce.DedupWindow, Now: b.cfg.Store.Now, Clock: b.clock,
 		Logger:     b.component("timer"),
 		Supported:  func() error { return b.groupSupports(feature.Timers) },
-		Live:       func() timer.Reloadable { return b.settings.current().Live.Timer },
-		Permission: func() int32 { return b.settings.current().Live.Produce.BrokerPermission },
-		Region:     func() string { return b.settings.current().Live.Produce.RegionID },
+		Live:       func() timer.Reloadable { return b.settings.Current().Live.Timer },
+		Permission: func() int32 { return b.settings.Current().Live.Produce.BrokerPermission },
+		Region:     func() string { return b.settings.Current().Live.Produce.RegionID },
 	})
 	return err
 }

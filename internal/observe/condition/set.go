@@ -2,6 +2,7 @@ package condition
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -56,6 +57,15 @@ func (s *Set) Clear(kind Kind) {
 	s.mu.Unlock()
 	if was {
 		s.changed(Condition{kind, detail}, false)
+	}
+}
+
+// Update raises a condition with a formatted detail if it is active, and clears it otherwise.
+func (s *Set) Update(kind Kind, active bool, detail string, args ...any) {
+	if active {
+		s.Raise(kind, fmt.Sprintf(detail, args...))
+	} else {
+		s.Clear(kind)
 	}
 }
 

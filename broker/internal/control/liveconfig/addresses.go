@@ -1,53 +1,50 @@
-package broker
+package liveconfig
 
 import (
 	"context"
 	"strings"
 
-	"github.com/quorate/quorate/broker/authority"
 	"github.com/quorate/quorate/internal/cluster/addresses"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
 
-// NameServerList is for the servers in this broker's process that follow its namesrvAddr.
-func (b *Broker) NameServerList() *nameservers.List { return b.nameServers }
-
-func (b *Broker) setAddresses(_ context.Context, c remoting.Call[protocol.SetAddressesRequest]) (*remoting.Reply, error) {
-	s := b.settings
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	controllers := b.authority.Remote()
+// setAddresses serves QUORATE_SET_ADDRESSES.
+func (k *Keeper[C]) setAddresses(_ context.Context, c remoting.Call[protocol.SetAddressesRequest]) (*remoting.Reply, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	a := k.running.Addresses
 	lists := func() map[string]string {
-		all := map[string]string{addresses.NameServers: strings.Join(s.cfg.Register.NameServers, ";")}
-		if controllers != nil {
-			all[addresses.Controllers] = s.cfg.Replication.Controller.Keeper.Controllers
+		all := map[string]string{addresses.NameServers: strings.Join(a.NameServers, ";")}
+		if k.started.Replication.ControllerMode {
+			all[addresses.Controllers] = a.Controllers
 		}
 		return all
 	}
-	changes, err := addresses.Changes(c.Header, lists(), s.cfg.ConfigBlackList)
+	changes, err := addresses.Changes(c.Header, lists(), k.running.BlackList)
 	if err != nil {
 		return nil, err
 	}
-	if changes[addresses.NameServers] != "" && b.nameServers.Discovered() {
+	if changes[addresses.NameServers] != "" && k.deps.NameServers.Discovered() {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", nameservers.ErrDiscovered)
 	}
-	if len(changes) > 0 && b.deps.SaveConfig != nil {
-		if err := b.deps.SaveConfig(changes); err != nil {
+	if len(changes) > 0 && k.deps.Saves {
+		if err := k.deps.Broker.Save(changes); err != nil {
 			return nil, addresses.NotSaved(err)
 		}
 	}
 	for key, list := range changes {
 		if key == addresses.NameServers {
-			s.cfg.Register.NameServers = addresses.Split(list)
-			b.nameServers.Replace(s.cfg.Register.NameServers)
+			a.NameServers = addresses.Split(list)
+			k.deps.NameServers.Replace(a.NameServers)
 		} else {
-			s.cfg.Replication.Controller.Keeper.Controllers = list
-			controllers.SetAddrs(authority.SplitAddrs(list))
+			a.Controllers = list
+			k.deps.Broker.SetControllers(list)
 		}
-		s.version = s.version.Next(s.cfg.Store.Now())
-		b.logger.Info("address list changed by request", "key", key, "value", list, "remote", c.Conn.RemoteAddr())
+		k.running = configOf(k.schema, k.schema.WithAddresses(k.running.all, a))
+		k.version = k.version.Next(k.deps.Now())
+		k.deps.Logger.Info("address list changed by request", "key", key, "value", list, "remote", c.Conn.RemoteAddr())
 	}
-	return addresses.Source{Saved: b.deps.SaveConfig != nil, Origins: b.deps.Origins}.Reply(lists(), "")
+	return addresses.Source{Saved: k.deps.Saves, Origins: k.cluster.origins}.Reply(lists(), "")
 }

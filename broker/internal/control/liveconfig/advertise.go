@@ -1,4 +1,4 @@
-package broker
+package liveconfig
 
 import (
 	"cmp"
@@ -49,26 +49,19 @@ func (a advertisement) updated(values conf.Values) (next advertisement, given bo
 	return a, len(own) > 0, nil
 }
 
-// over returns a configuration as GET_BROKER_CONFIG shows it.
-func (a advertisement) over(cfg Config) Config {
-	cfg.Identity.IP1, cfg.Network.ListenPort = cmp.Or(a.Host, cfg.Identity.IP1), cmp.Or(a.Port, cfg.Network.ListenPort)
-	return cfg
+// over returns the addresses as GET_BROKER_CONFIG shows them.
+func (a advertisement) over(configured Addresses) Addresses {
+	configured.Host, configured.Port = cmp.Or(a.Host, configured.Host), cmp.Or(a.Port, configured.Port)
+	return configured
 }
 
 // advertise registers the broker under a new address, and returns a notice for the operator.
-func (b *Broker) advertise(a advertisement) string {
-	host := strings.Trim(b.addr[:strings.LastIndexByte(b.addr, ':')], "[]")
-	addr := net.JoinHostPort(cmp.Or(a.Host, host), strconv.Itoa(cmp.Or(a.Port, b.cfg.Network.ListenPort)))
-	b.registrar.Move(addr)
-	b.logger.Info("advertised address changed by request", "address", addr)
-	return fmt.Sprintf("the broker advertises %s until it restarts, and still listens on port %d", addr, b.cfg.Network.ListenPort)
-}
-
-// replicated reports whether Controllers or other brokers may know this broker by its address. With the default keys, only a
-// connected replica shows that.
-func (b *Broker) replicated(cfg Config) bool {
-	cfg.Replication.AlwaysListen = false
-	return cfg.ListensForReplicas() || cfg.Replication.HA.SlaveActing || len(b.role.Status().HAConnectionInfo) > 0
+func (k *Keeper[C]) advertise(a advertisement) string {
+	host := strings.Trim(k.deps.Addr[:strings.LastIndexByte(k.deps.Addr, ':')], "[]")
+	addr := net.JoinHostPort(cmp.Or(a.Host, host), strconv.Itoa(cmp.Or(a.Port, k.started.Addresses.Port)))
+	k.deps.Registrar.Move(addr)
+	k.deps.Logger.Info("advertised address changed by request", "address", addr)
+	return fmt.Sprintf("the broker advertises %s until it restarts, and still listens on port %d", addr, k.started.Addresses.Port)
 }
 
 var errAddressReplicated = protocol.Errorf(protocol.NoPermission, "with replication, %s and %s can only be changed in the configuration file, "+

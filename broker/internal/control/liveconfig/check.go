@@ -1,4 +1,4 @@
-package broker
+package liveconfig
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
+	"github.com/quorate/quorate/broker/internal/backup/tier"
 	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/protocol"
@@ -15,13 +16,13 @@ import (
 )
 
 // checkConfig serves QUORATE_CHECK_CONFIG.
-func (b *Broker) checkConfig(ctx context.Context, c remoting.Call[protocol.CheckConfigRequest]) (*remoting.Reply, error) {
+func (k *Keeper[C]) checkConfig(ctx context.Context, c remoting.Call[protocol.CheckConfigRequest]) (*remoting.Reply, error) {
 	if c.Header.Refresh || c.Header.Forget {
 		var err error
 		if c.Header.Refresh {
-			_, err = b.syncClusterSettings(ctx)
+			_, err = k.synchronize(ctx)
 		} else {
-			err = b.forgetClusterSettings(ctx)
+			err = k.forget(ctx)
 		}
 		if err != nil {
 			return nil, protocol.Errorf(protocol.SystemError, "%s", oneLine(err))
@@ -37,10 +38,10 @@ func (b *Broker) checkConfig(ctx context.Context, c remoting.Call[protocol.Check
 		for key, value := range change.Values {
 			text = fmt.Appendf(text, "%s=%s\n", key, value)
 		}
-		_, err := b.settings.update(text, true)
+		_, err := k.update(text, true)
 		return &remoting.Reply{}, err
 	}
-	check, err := b.checkChange(ctx, change, c.Conn.Member() || b.cfg.Auth.Enabled())
+	check, err := k.checkChange(ctx, change, c.Conn.Member() || k.started.ACL)
 	if err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%s", oneLine(err))
 	}
@@ -49,48 +50,48 @@ func (b *Broker) checkConfig(ctx context.Context, c remoting.Call[protocol.Check
 
 // checkChange judges a change as its receipt would, and also against the replica group, the store and the bucket. identified says
 // that the caller has proved who it is.
-func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, identified bool) (check protocol.ConfigCheck, err error) {
-	present := b.settings.layer()
+func (k *Keeper[C]) checkChange(ctx context.Context, change protocol.ConfigChange, identified bool) (check protocol.ConfigCheck, err error) {
+	present := k.layer()
 	next, err := present.after(change)
 	if err != nil {
 		return check, err
 	}
-	running, before, after := b.settings.current(), present.wanted(), next.wanted()
-	if !after.sameBucket(before) && !after.sameBucket(running) {
+	running, before, after := configOf(k.schema, k.Current()), present.wanted(), next.wanted()
+	if !after.sameBucket(before.View) && !after.sameBucket(running.View) {
 		if !identified { // the check sends requests that are signed with the host's credentials
 			return check, errors.New("a change of the bucket needs the cluster key (--cluster-key-file), or a user of a broker with ACL")
 		}
-		if err := b.checkMove(ctx, running, after); err != nil {
+		if err := checkMove(ctx, k.deps.Tier, running.View, after.View); err != nil {
 			return check, err
 		}
 	}
-	if check.Risks, err = b.replicationRisks(before, after); err != nil {
+	if check.Risks, err = k.replicationRisks(before.View, after.View); err != nil {
 		return check, err
 	}
-	released, err := b.releaseRisk(&present, next)
+	released, err := k.releaseRisk(&present, next)
 	switch {
 	case err != nil:
 		return check, err
 	case released != "":
 		check.Risks = append(check.Risks, released)
-	case b.tier.GaveUpArchive() && after.Tier.On() && !before.Tier.On():
+	case k.deps.Tier.GaveUpArchive() && after.Tier.On() && !before.Tier.On():
 		check.Risks = append(check.Risks, "the store still lists the archive that was given up, so consumers of those messages stop "+
 			"until you restart the replica group's brokers one by one, without cluster roll, and run quorate backup accept-loss")
 	}
 	is, will := running.texts(), after.texts()
 	for _, key := range clustersettings.Changed(before.texts(), will) {
 		risk := clustersettings.Risk(key, is[key], will[key])
-		if risk == "" || !b.cfg.Tier.On() && slices.Contains(keysOf(&after.Live.Tier), key) {
+		if risk == "" || !k.started.Tier.On() && slices.Contains(keysOf(&tier.Reloadable{}), key) {
 			continue
 		}
-		extent, err := b.extentOf(key, after)
+		extent, err := k.extentOf(key, after.View)
 		if err != nil {
 			return check, err
 		}
 		check.Risks = append(check.Risks, risk+extent)
 	}
 	for _, key := range change.Keys {
-		if is[key] != will[key] && !slices.Contains(reloadableKeys(), key) {
+		if is[key] != will[key] && !slices.Contains(present.reloadableKeys, key) {
 			check.Restart = append(check.Restart, key)
 		}
 	}
@@ -98,7 +99,7 @@ func (b *Broker) checkChange(ctx context.Context, change protocol.ConfigChange, 
 }
 
 // after returns the layer after a change. Only a key of the change can fail it, so a value that was rejected earlier blocks nothing.
-func (l *clusterLayer) after(change protocol.ConfigChange) (*clusterLayer, error) {
+func (l *Layer[C]) after(change protocol.ConfigChange) (*Layer[C], error) {
 	next := *l
 	next.saved.Document = l.saved.Document.Next(change.Values, append(clustersettings.Changed(l.saved.Document.Values, change.Values), change.Keys...), time.Now())
 	if err := next.saved.Document.Check(); err != nil {
@@ -109,7 +110,7 @@ func (l *clusterLayer) after(change protocol.ConfigChange) (*clusterLayer, error
 	for _, key := range change.Keys {
 		err := next.rejected[key]
 		if _, set := change.Values[key]; set && l.override(key) != "" { // it must be well-formed for the day that the override ends
-			_, err = l.merge(clustersettings.Values{key: change.Values[key]})
+			_, err = Merge(l.own.all, clustersettings.Values{key: change.Values[key]})
 			err = errors.Join(err, l.Permit(key))
 		}
 		errs = append(errs, err)
@@ -118,14 +119,14 @@ func (l *clusterLayer) after(change protocol.ConfigChange) (*clusterLayer, error
 }
 
 // replicationRisks returns the new warnings about the replication keys. It fails for a write quorum that the group cannot meet.
-func (b *Broker) replicationRisks(before, after Config) (risks []string, err error) {
-	_, needed := before.ReplicationKeys().Copies()
-	_, least := after.ReplicationKeys().Copies()
-	if members := 1 + len(b.role.State().Replicas); !b.role.Replica() && least > max(needed, members) {
+func (k *Keeper[C]) replicationRisks(before, after View) (risks []string, err error) {
+	_, needed := before.Replication.Copies()
+	_, least := after.Replication.Copies()
+	if members := 1 + len(k.deps.Role.State().Replicas); !k.deps.Role.Replica() && least > max(needed, members) {
 		return nil, fmt.Errorf("a send would need %d copies, but the master knows %d member(s) of its replica group; add or start replicas first", least, members)
 	}
-	known := before.Advice()
-	for _, f := range after.Advice() {
+	known := before.advice()
+	for _, f := range after.advice() {
 		if f.Severity == advice.Warning && !slices.Contains(known, f) {
 			risks = append(risks, f.Key+": "+f.Text)
 		}
@@ -134,18 +135,18 @@ func (b *Broker) replicationRisks(before, after Config) (risks []string, err err
 }
 
 // extentOf says what a risky value of a key does to this broker's data now, as the end of a sentence.
-func (b *Broker) extentOf(key string, after Config) (string, error) {
-	stats := b.store.Stats()
+func (k *Keeper[C]) extentOf(key string, after View) (string, error) {
+	stats := k.deps.Store.Stats()
 	switch key {
 	case "fileReservedTime", "deleteWhen", "diskMaxUsedSpaceRatio":
-		expired, err := b.store.BytesOlderThan(after.Live.reserved())
+		expired, err := k.deps.Store.BytesOlderThan(after.Reserved)
 		if err != nil || expired == 0 {
 			return "; no file is that old yet", err
 		}
 		return fmt.Sprintf("; %.1f of %.1f MiB are that old now, beginning at %s", float64(expired)/(1<<20),
 			float64(stats.AppendedOffset-stats.MinOffset)/(1<<20), time.UnixMilli(stats.EarliestStoreTime).UTC().Format(time.RFC3339)), nil
 	case "tieredStoreFileReservedTime":
-		return fmt.Sprintf("; %d archived CommitLog file(s) are that old now", b.tier.FilesOlderThan(time.Duration(after.Live.Tier.ReservedHours)*time.Hour)), nil
+		return fmt.Sprintf("; %d archived CommitLog file(s) are that old now", k.deps.Tier.FilesOlderThan(after.ArchiveReserved)), nil
 	case "diskSpaceCleanForciblyRatio", "diskSpaceWarningLevelRatio", "cleanFileForciblyEnable":
 		return fmt.Sprintf("; the disk is %.0f%% full", 100*max(stats.CommitLogDiskRatio, stats.ConsumeQueueDiskRatio)), nil
 	}

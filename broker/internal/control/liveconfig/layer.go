@@ -1,4 +1,4 @@
-package broker
+package liveconfig
 
 import (
 	"cmp"
@@ -7,23 +7,22 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 )
 
-// clusterLayer is the cluster settings on top of one broker's own configuration (ADR 0046). The successors of a Member share one.
+// Layer is the cluster settings on top of one broker's own configuration (ADR 0046). The successors of a broker.Member share one.
 // Its maps are replaced and never changed, so a copy is a snapshot.
-type clusterLayer struct {
+type Layer[C any] struct {
+	schema         Schema[C]
+	reloadableKeys []string
 	// own has the defaults, the file, the command line and the run-time updates.
-	own     Config
+	own     config[C]
 	origins map[string]string
 	// authenticated means that only cluster members and the administrator can write the NameServers' entry.
 	authenticated bool
@@ -39,65 +38,30 @@ type clusterLayer struct {
 	saved    clustersettings.Saved
 	onDisk   []byte // saved, as it was last read or written
 	rejected map[string]error
-	unused   map[string]string // Deps.Unused
+	unused   map[string]string // Options.Unused
 	// failed are the restart-only values with which this process could not start, and failure is why. It is nil after a normal start.
 	failed  clustersettings.Values
 	failure error
 }
 
-func keysOf(config any) []string {
-	var keys []string
-	for _, f := range conf.Fields(config) {
-		keys = append(keys, f.Key)
-	}
-	return keys
+// load returns the layer that the store remembers. With an error, that has no settings.
+func load[C any](s Schema[C], own C, origins map[string]string) (l *Layer[C], err error) {
+	l = &Layer[C]{schema: s, reloadableKeys: keysOf(s.Reloadable(&own)), own: configOf(s, own), origins: origins, began: time.Now()}
+	l.saved, err = clustersettings.Load(l.own.FS, l.own.Root, l.own.Cluster)
+	return l, err
 }
 
-var (
-	reloadableKeys = sync.OnceValue(func() []string { return keysOf(&Reloadable{}) })
-	bucketKeys     = sync.OnceValue(func() []string { return keysOf(&bucket.Config{}) })
-)
-
-// texts returns every key's value as the broker prints it.
-func (c Config) texts() map[string]string {
-	all := map[string]string{}
-	for _, f := range slices.Backward(conf.Fields(&c)) { // the first field of a key counts
-		all[f.Key] = f.Text()
-	}
-	return all
-}
-
-func (c Config) sameBucket(other Config) bool {
-	a, b := c.Tier.Bucket, other.Tier.Bucket
-	a.Replacement, b.Replacement = nil, nil // it may not be comparable
-	return a == b
-}
-
-// samePlace ignores the keys that only say how the bucket is reached.
-func (c Config) samePlace(other Config) bool {
-	return c.Tier.Bucket.URL == other.Tier.Bucket.URL && c.Tier.Bucket.Endpoint == other.Tier.Bucket.Endpoint
-}
-
-func (c Config) files() vfs.FS { return cmp.Or(c.Store.FS, vfs.OS()) }
-
-func restartOnly(v clustersettings.Values) clustersettings.Values {
-	return v.With(nil, reloadableKeys()...)
-}
-
-// loadClusterLayer returns the layer that the store remembers. With an error, that has no settings.
-func loadClusterLayer(own Config, origins map[string]string) (*clusterLayer, error) {
-	saved, err := clustersettings.Load(own.files(), own.Store.RootDir, own.Identity.Cluster)
-	return &clusterLayer{own: own, origins: origins, saved: saved, began: time.Now()}, err
-}
-
-// WithClusterSettings returns c with the cluster settings that its store has accepted, for tools that work on a broker's store or
-// bucket. origins is as in Deps.
-func (c Config) WithClusterSettings(origins map[string]string) (Config, error) {
-	l, err := loadClusterLayer(c, origins)
+// Stored returns own with the cluster settings that its store has accepted. origins is as in Options.
+func Stored[C any](s Schema[C], own C, origins map[string]string) (C, error) {
+	l, err := load(s, own, origins)
 	if err != nil {
-		return c, err
+		return own, err
 	}
-	return l.with(l.usable(l.saved.Accepted)), nil
+	return l.with(l.usable(l.saved.Accepted)).all, nil
+}
+
+func (l *Layer[C]) restartOnly(v clustersettings.Values) clustersettings.Values {
+	return v.With(nil, l.reloadableKeys...)
 }
 
 // minorityAfter is how long a broker waits for a majority of its NameServers before one is enough.
@@ -108,32 +72,22 @@ const minorityAfter = 10 * time.Minute
 //
 // A broker stays new until it has both that majority and messages, so it also gets a change that is made just before it registers.
 // One with neither messages nor settings is new at any start, as after a first start with a wrong namesrvAddr.
-func (l *clusterLayer) heard(copies []clustersettings.Copy, of int, log logid.ID, logIsEmpty bool) (declined map[string]string) {
+func (l *Layer[C]) heard(copies []clustersettings.Copy, of int, log logid.ID, logIsEmpty bool) (declined map[string]string) {
 	l.isNew = l.isNew && (!l.fetched || logIsEmpty) || logIsEmpty && l.saved.Document.Revision == 0
-	l.saved, declined = l.saved.Receive(copies, clustersettings.Group{Name: l.own.Identity.Name, LogIdentity: string(log)}, l.isNew)
+	l.saved, declined = l.saved.Receive(copies, clustersettings.Group{Name: l.own.Name, LogIdentity: string(log)}, l.isNew)
 	l.fetched = l.fetched || 2*len(copies) > of || len(copies) > 0 && time.Since(l.began) >= minorityAfter
 	l.informed = l.informed || l.fetched
 	return declined
 }
 
-// merge returns the own configuration with values on top. It does not check relations.
-func (l *clusterLayer) merge(values clustersettings.Values) (Config, error) {
-	merged, v := l.own, conf.Values{}
-	for key, text := range values {
-		v.Set(key, text, "cluster setting")
-	}
-	_, err := conf.Bind(v, nil, &merged)
-	return merged, err
-}
-
 // Validate implements clustersettings.Judge.
-func (l *clusterLayer) Validate(values clustersettings.Values) error {
-	merged, err := l.merge(values)
+func (l *Layer[C]) Validate(values clustersettings.Values) error {
+	merged, err := Merge(l.own.all, values)
 	if err != nil {
 		return err
 	}
-	errs, own := []error{merged.validateRest()}, l.own.Advice()
-	for _, f := range merged.Advice() {
+	errs, own := []error{l.schema.Validate(merged)}, l.own.advice()
+	for _, f := range l.schema.View(merged).advice() {
 		known := func(o advice.Finding) bool { return o.Severity == advice.Error && o.Key == f.Key }
 		if f.Severity == advice.Error && !slices.ContainsFunc(own, known) {
 			errs = append(errs, errors.New(f.Text))
@@ -142,36 +96,36 @@ func (l *clusterLayer) Validate(values clustersettings.Values) error {
 	return errors.Join(errs...)
 }
 
-// with is merge for values that the broker has accepted, which always bind.
-func (l *clusterLayer) with(accepted clustersettings.Values) Config {
-	merged, _ := l.merge(accepted)
-	return merged
+// with returns the own configuration with values on top that the broker has accepted, which always bind.
+func (l *Layer[C]) with(accepted clustersettings.Values) config[C] {
+	merged, _ := Merge(l.own.all, accepted)
+	return configOf(l.schema, merged)
 }
 
 // wanted returns the configuration that the next start would try.
-func (l *clusterLayer) wanted() Config { return l.with(l.saved.Accepted) }
+func (l *Layer[C]) wanted() config[C] { return l.with(l.saved.Accepted) }
 
 // hasBucket reports whether the cluster or the broker's file names a bucket, also if the broker has rejected it.
-func (l *clusterLayer) hasBucket() bool {
+func (l *Layer[C]) hasBucket() bool {
 	return l.wanted().Tier.On() || l.rejected["tieredStoreUrl"] != nil
 }
 
 // lacksBucket reports whether a broker runs without the bucket to which it should write.
-func (l *clusterLayer) lacksBucket(running Config) bool {
+func (l *Layer[C]) lacksBucket(running View) bool {
 	return !running.Tier.On() && !running.Tier.ReadOnly && l.hasBucket()
 }
 
 // Permit implements clustersettings.Judge.
-func (l *clusterLayer) Permit(key string) error {
+func (l *Layer[C]) Permit(key string) error {
 	const open = "without clusterAuthMode=require anyone can write the cluster settings; set that on all servers, or put %s into each broker's file"
-	if err := cmp.Or(clustersettings.RefuseHostKey(key), conf.CheckBlackList(conf.Values{key: {}}, l.own.ConfigBlackList)); err != nil {
+	if err := cmp.Or(clustersettings.RefuseHostKey(key), conf.CheckBlackList(conf.Values{key: {}}, l.own.BlackList)); err != nil {
 		return err
 	}
 	switch {
 	case !clustersettings.Shared(key):
 		return unknownKeyError{key, l.unused[key]}
 	case l.authenticated:
-	case l.own.Auth.Enabled():
+	case l.own.ACL:
 		return fmt.Errorf("the broker has ACL, and "+open, key)
 	case slices.Contains(bucketKeys(), key):
 		return fmt.Errorf("the bucket gets every message, and "+open, key)
@@ -197,8 +151,8 @@ func ignoredKeys(list string) []string {
 }
 
 // override says why the broker's own value of a key outranks the cluster's, or returns "".
-func (l *clusterLayer) override(key string) string {
-	ignored := ignoredKeys(l.own.Live.ClusterConfigIgnore)
+func (l *Layer[C]) override(key string) string {
+	ignored := ignoredKeys(l.own.Ignore)
 	switch origin := l.origins[key]; {
 	case slices.Contains(ignored, key) || slices.Contains(ignored, "*"):
 		return clustersettings.IgnoreKey + " exempts the key"
@@ -206,38 +160,40 @@ func (l *clusterLayer) override(key string) string {
 		return "the key is set on the broker's command line"
 	case l.own.Tier.ReadOnly && origin != "":
 		return "with tieredStoreReadOnly=true, the broker's file wins"
-	case l.own.Produce.NoDisk && key == "flushDiskType":
+	case l.own.InMemory && key == "flushDiskType":
 		return "the store is in memory"
 	}
 	return ""
 }
 
-func (l *clusterLayer) withoutOverridden(values clustersettings.Values) clustersettings.Values {
+func (l *Layer[C]) withoutOverridden(values clustersettings.Values) clustersettings.Values {
 	values = maps.Clone(values)
 	maps.DeleteFunc(values, func(key, _ string) bool { return l.override(key) != "" })
 	return values
 }
 
 // usable returns those of earlier accepted values that still fit the own configuration.
-func (l *clusterLayer) usable(values clustersettings.Values) clustersettings.Values {
+func (l *Layer[C]) usable(values clustersettings.Values) clustersettings.Values {
 	values = l.withoutOverridden(values)
 	values, _ = clustersettings.Accept(l, values, values)
 	return values
 }
 
 // accept judges the values of the document.
-func (l *clusterLayer) accept() {
+func (l *Layer[C]) accept() {
 	l.saved.Accepted, l.rejected = clustersettings.Accept(l, l.withoutOverridden(l.saved.Accepted), l.withoutOverridden(l.saved.Document.Values))
 }
 
 // updated returns the layer after a run-time update of the broker's own reloadable keys. It refuses a key that the cluster sets, and
 // the end of an exemption that would do harm. kept are further own values for the file: see keptValues.
-func (l *clusterLayer) updated(values conf.Values, running Config, usesBucket bool) (next clusterLayer, kept conf.Values, err error) {
+func (l *Layer[C]) updated(values conf.Values, running config[C], usesBucket bool) (next Layer[C], kept conf.Values, err error) {
 	next = *l
-	if _, err = conf.Bind(values, nil, &next.own.Live); err == nil {
+	if _, err = conf.Bind(values, nil, l.schema.Reloadable(&next.own.all)); err == nil {
+		next.own = configOf(l.schema, next.own.all)
 		kept = l.keptValues(&next, running, usesBucket)
 		maps.DeleteFunc(kept, func(key string, _ conf.Value) bool { _, given := values[key]; return given })
-		_, err = conf.Bind(kept, nil, &next.own)
+		_, err = conf.Bind(kept, nil, &next.own.all)
+		next.own = configOf(l.schema, next.own.all)
 	}
 	if err == nil {
 		err = next.Validate(next.withoutOverridden(l.saved.Accepted))
@@ -264,7 +220,7 @@ func (l *clusterLayer) updated(values conf.Values, running Config, usesBucket bo
 
 // keptValues returns the running values of the keys that next exempts, where returning to the file's would do harm. The keys of a
 // bucket are kept together, and only if the log has a backup or an archive there.
-func (l *clusterLayer) keptValues(next *clusterLayer, running Config, usesBucket bool) conf.Values {
+func (l *Layer[C]) keptValues(next *Layer[C], running config[C], usesBucket bool) conf.Values {
 	kept, own, now := conf.Values{}, next.own.texts(), running.texts()
 	for _, key := range clustersettings.Keys() {
 		harms := clustersettings.Risk(key, now[key], own[key]) != ""
@@ -279,9 +235,9 @@ func (l *clusterLayer) keptValues(next *clusterLayer, running Config, usesBucket
 }
 
 // report describes the settings of a broker that runs with a configuration.
-func (l *clusterLayer) report(running Config) clustersettings.Report {
+func (l *Layer[C]) report(running config[C]) clustersettings.Report {
 	keys := map[string]clustersettings.Outcome{}
-	next := restartOnly(l.saved.Accepted)
+	next := l.restartOnly(l.saved.Accepted)
 	if waiting := clustersettings.Changed(l.saved.Started, next); len(waiting) > 0 {
 		outcome := clustersettings.Outcome{State: clustersettings.PendingRestart}
 		if l.failure != nil && maps.Equal(l.failed, next) {
