@@ -31,7 +31,7 @@ func TestTranslationsAgree(t *testing.T) {
 		found++
 		t.Run(name, func(t *testing.T) {
 			original := files[base+".md"]
-			require.True(t, strings.Contains(original, "]("+path.Base(name)+")"), "%s.md does not link to its translation", base)
+			require.Contains(t, original, "]("+path.Base(name)+")", "%s.md does not link to its translation", base)
 			require.Equal(t, commandsOf(original), commandsOf(translation), "commands")
 			require.Equal(t, factsOf(files, name, original), factsOf(files, name, translation), "names, figures and links")
 		})
