@@ -146,7 +146,9 @@ func (b *Broker) duties() map[string]string {
 	b.derivedRuntime(table)
 	b.retentionRuntime(table)
 	b.repairRuntime(table)
-	b.lostTailRuntime(table)
+	if b.authority != nil {
+		b.lostTail.Runtime(table)
+	}
 	b.certificateRuntime(table)
 	b.configFileRuntime(table)
 	b.settings.Report().AddTo(table)

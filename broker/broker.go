@@ -40,7 +40,9 @@ import (
 	"github.com/quorate/quorate/broker/internal/deliver/rebalance"
 	"github.com/quorate/quorate/broker/internal/deliver/timer"
 	"github.com/quorate/quorate/broker/internal/heal/ends"
+	"github.com/quorate/quorate/broker/internal/heal/health"
 	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/heal/losttail"
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/broker/internal/heal/refill"
 	"github.com/quorate/quorate/broker/internal/heal/repair"
@@ -112,8 +114,7 @@ type Broker struct {
 
 	grpcPort int // 0: no gRPC endpoint
 	rewinds  *rewind.Guard
-	tailLost bool         // a power cut or a repair before this start may have taken messages that consumers had read
-	ledEpoch atomic.Int32 // the last one in which this process was elected
+	lostTail *losttail.Detector
 
 	store        *store.Store
 	messages     *archive.Store // store, continued into the archive
@@ -130,7 +131,7 @@ type Broker struct {
 	servers      []*remoting.Server // of requests; filled before any part runs
 	events       *event.Log
 	conditions   *condition.Set
-	health       health
+	health       *health.Monitor
 	clock        *wallclock.Clock
 	logGuard     *logid.Guard
 	role         *role.Keeper
@@ -290,7 +291,9 @@ func (b *Broker) openTables() (err error) {
 	if err = b.restore(); err != nil {
 		return err
 	}
-	if err = b.lowerLostOffsets(); err != nil { // also of the topics that were just restored
+	b.lostTail = losttail.New(losttail.Deps{Broker: rewindBroker{b}, Store: b.store, Topics: b.topics, Offsets: b.offsets, Logger: b.component("offset")})
+	staticMaster := !b.cfg.Replication.Controller.Enabled && b.cfg.Replication.Role != Slave
+	if err = b.lostTail.Recovered(staticMaster); err != nil { // also of the topics that were just restored
 		return err
 	}
 	b.clients = client.New(b.cfg.Client, b.groups, b.topics, b.component("client"))
@@ -350,6 +353,7 @@ func (b *Broker) openRole() (err error) {
 	if err := b.openLogGuard(); err != nil {
 		return err
 	}
+	b.openHealth()
 	b.role, err = role.New(b.cfg.Replication.HA, b.cfg.Live.Quorum, role.Identity{
 		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, ID: ha.BrokerID(b.cfg.Identity.ID), Addr: b.addr, HAAddr: b.haAddr,
 		Replica: b.cfg.Replication.Role == Slave, Sync: b.cfg.Replication.Role == SyncMaster && !b.cfg.Replication.Duplication, SyncFlush: b.cfg.SyncFlush,
@@ -466,7 +470,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		return err
 	}
 	b.openLight(host)
-	b.logUnlowered(b.light.LowerOffsets())
+	b.lostTail.LowerLMQOffsets()
 	b.openPop(host)
 	b.openStatic()
 	if err := b.openScaling(); err != nil {

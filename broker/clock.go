@@ -33,7 +33,7 @@ func (b *Broker) keepFile(ctx context.Context, end int64) error {
 	if err := cmp.Or(b.settings.AwaitsSettings(), b.settings.AwaitsBucket()); err != nil && b.store.DiskFull() == nil {
 		return err
 	}
-	if err := b.awaitsHandOver(ctx); err != nil {
+	if err := b.health.AwaitsHandOver(ctx); err != nil {
 		return err
 	}
 	return b.awaitsArchive(ctx, end)

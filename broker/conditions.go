@@ -3,8 +3,10 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"github.com/quorate/quorate/broker/event"
+	"github.com/quorate/quorate/broker/internal/heal/health"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/observe/ratelog"
@@ -38,4 +40,33 @@ func (b *Broker) remindOfConditions(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// openHealth precedes the authority, which reports the conditions to the Controllers.
+func (b *Broker) openHealth() {
+	cfg := health.Config{SyncFlush: b.cfg.SyncFlush, FlushInterval: b.cfg.Store.FlushInterval, Stall: b.cfg.Replication.HA.Stall}
+	b.health = health.New(cfg, health.Deps{Broker: monitored{b}, Store: b.store, LogGuard: b.logGuard, Conditions: b.conditions, Client: b.outgoing})
+}
+
+// monitored implements health.Broker.
+type monitored struct{ *Broker }
+
+func (b monitored) HasTerm() bool {
+	_, err := b.role.Current()
+	return err == nil
+}
+
+func (b monitored) HandsOver(ctx context.Context) bool {
+	return b.authority != nil && b.authority.HandsOver(ctx)
+}
+
+func (b monitored) Members(ctx context.Context) []string { return b.peers.Members(ctx) }
+
+func (b monitored) Unreadable() string { return b.repair.Unreadable() }
+
+func (b monitored) Unanswered() time.Duration { return b.registrar.Unanswered() }
+
+func (b monitored) CheckConditions() {
+	b.settings.CheckConditions()
+	b.checkConnections()
 }

@@ -77,7 +77,7 @@ func (b *Broker) openAuthority() (err error) {
 		},
 		Introduce: tables{b}.introduce, Draining: b.quotas.Release, Clients: func() int { return b.clients.Connected() },
 		Dial: b.haDial(), Invoker: b.outgoing, Clock: b.deps.LeaseClock.Now, Server: b.role.Server(), Event: b.role.Event, Record: b.events.Add, Changed: b.role.Changed,
-		Logger: b.component("authority"), LogGuard: b.logGuard, MayLead: func() error { return b.settings.MayLead() }, Health: fitness{b.conditions, b},
+		Logger: b.component("authority"), LogGuard: b.logGuard, MayLead: func() error { return b.settings.MayLead() }, Health: b.health,
 		Promoting: b.rewindAfterElection, Balancing: balancing{b},
 	}, authority.Duties{Master: b.masterDuties, Replica: b.replicaDuties, Announce: b.announceRole})
 	if err != nil {

@@ -20,11 +20,11 @@ func (b *Broker) openEnds(host netip.AddrPort) error {
 		return nil
 	}
 	if b.role.Replica() {
-		b.markReplica()
+		b.lostTail.StartReplica()
 		return nil
 	}
 	b.ends.Promote(b.offsets.Each) // a static master is promoted by its start
-	b.rewindAtStart()
+	b.lostTail.StartMaster()
 	return nil
 }
 

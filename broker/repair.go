@@ -18,7 +18,7 @@ func (b *Broker) openRepair() {
 // repairRuntime adds to GET_BROKER_RUNTIME_INFO.
 func (b *Broker) repairRuntime(table map[string]string) {
 	b.peersRuntime(table)
-	b.slowDiskRuntime(table)
+	b.health.Runtime(table)
 	b.formerStoreRuntime(table)
 	if finished := b.repair.Stats().ScrubFinished; !finished.IsZero() {
 		table["scrubFinishedTimestamp"] = strconv.FormatInt(finished.UnixMilli(), 10)

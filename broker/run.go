@@ -108,7 +108,7 @@ func (b *Broker) Run(ctx context.Context, l Listeners) error {
 		g.Add("coming online", b.comeOnline)
 	}
 	g.Add("meter", b.meter.Run)
-	g.Add("health", b.watchHealth)
+	g.Add("health", b.health.Run)
 	b.addDerived(&g, func(d derived) func(context.Context) error { return d.runReplicated })
 	b.addCopiers(&g)
 	b.addDuties(&g)

@@ -122,7 +122,7 @@ var ordinaryMutants = map[string]struct {
 	edit edit
 }{
 	"wait only for files that fit": {deliveryRule, edit{"broker/internal/heal/refill/refill.go", "case !fits || !k.deps.Fetch", "case !k.deps.Fetch"}},
-	"power cut without a loss":     {positionRule, edit{"broker/losttail.go", "r.PowerLoss && (!r.FlushedReads ||", "r.PowerLoss && (true ||"}},
+	"power cut without a loss":     {positionRule, edit{"broker/internal/heal/losttail/losttail.go", "r.PowerLoss && (!r.FlushedReads ||", "r.PowerLoss && (true ||"}},
 	"offsets before a switchover":  {repeatRule, edit{"broker/authority/drain.go", "due := k.term != nil && k.introduces()", "due := false"}},
 }
 

@@ -1,4 +1,6 @@
-package broker
+// Package health detects the conditions that every broker can have on its own disk and network: a disk that fails, fills, stalls or is
+// slow, deleted files, and unreachable NameServers. It also says which of them count when the Controllers compare the members (ADR 0039).
+package health
 
 import (
 	"context"
@@ -9,15 +11,18 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/store"
 )
 
 const (
-	// healthPeriod is how often the broker checks its disk and its NameServers. A check does no I/O, except that
+	// checkPeriod is how often the broker checks its disk and its NameServers. A check does no I/O, except that
 	// it reads the time of the oldest record once per file while the disk is nearly full.
-	healthPeriod = 500 * time.Millisecond
+	checkPeriod = 500 * time.Millisecond
 	// filesPeriod is how often the broker checks that its CommitLog files exist.
 	filesPeriod = 30 * time.Second
 	// fsyncSlow is a third of the time after which clients give up on a send, and far more than a busy disk sustains.
@@ -34,8 +39,44 @@ const (
 	handOverWaitMax = 30 * time.Second
 )
 
-// health is the state behind the conditions that every broker detects on its own disk and network.
-type health struct {
+// Config has the keys that decide when a disk counts as stalled.
+type Config struct {
+	SyncFlush     bool
+	FlushInterval time.Duration
+	// Stall is how long the CommitLog may have unflushed data without any progress; 0 means no limit.
+	Stall time.Duration
+}
+
+// Broker is what a Monitor needs from the other parts of its broker.
+type Broker interface {
+	// HasTerm reports whether the broker is the master now.
+	HasTerm() bool
+	// HandsOver reports whether a healthier member is about to take over from this master.
+	HandsOver(ctx context.Context) bool
+	// Members returns the addresses of the other members of the replica group.
+	Members(ctx context.Context) []string
+	// Unreadable describes the records that the disk fails to read, or is empty.
+	Unreadable() string
+	// Unanswered returns for how long no NameServer has responded to a registration.
+	Unanswered() time.Duration
+	// CheckConditions updates the conditions that other parts detect. It is called at each check, and does no I/O.
+	CheckConditions()
+}
+
+// Deps are what a Monitor works with.
+type Deps struct {
+	Broker     Broker
+	Store      *store.Store
+	LogGuard   *logid.Guard
+	Conditions *condition.Set
+	Client     *remoting.Client
+}
+
+// Monitor raises and clears the conditions, and implements authority.Health. Safe for concurrent use.
+type Monitor struct {
+	cfg  Config
+	deps Deps
+
 	doubtsNameServers atomic.Bool
 	slowDisk          slowDisk
 
@@ -43,118 +84,119 @@ type health struct {
 	forcedSince time.Time  // when forced deletion became due; zero while it is not
 }
 
-// watchHealth raises and clears those conditions until ctx ends.
-func (b *Broker) watchHealth(ctx context.Context) error {
+// New returns a Monitor that checks nothing until it runs.
+func New(cfg Config, deps Deps) *Monitor { return &Monitor{cfg: cfg, deps: deps} }
+
+// Run checks the broker until ctx ends.
+func (m *Monitor) Run(ctx context.Context) error {
 	var disk group.Progress
 	var doubted time.Time
 	var watched time.Duration   // counted in polls, so that a pause of the whole process is not blamed on the disk
 	var blocking sync.WaitGroup // the checks that may wait for the disk or for other members
 	defer blocking.Wait()
-	blocking.Go(func() { b.watchFiles(ctx) })
-	blocking.Go(func() { b.watchSlowDisk(ctx) })
-	for ; ctx.Err() == nil; lifecycle.Poll(ctx, healthPeriod) {
-		watched += healthPeriod
-		b.checkDisk(disk.Stands(watched, b.store.Durable().Load(), b.store.Appended().Load()))
-		b.checkForcedDeletion()
-		b.settings.CheckConditions()
-		b.checkConnections()
-		if dirs := b.logGuard.Lost(); len(dirs) > 0 {
-			b.conditions.Raise(condition.MessagesTruncated, fmt.Sprintf("see %s (%d in all)", dirs[0], len(dirs)))
+	blocking.Go(func() { m.watchFiles(ctx) })
+	blocking.Go(func() { m.watchSlowDisk(ctx) })
+	for ; ctx.Err() == nil; lifecycle.Poll(ctx, checkPeriod) {
+		watched += checkPeriod
+		m.checkDisk(disk.Stands(watched, m.deps.Store.Durable().Load(), m.deps.Store.Appended().Load()))
+		m.checkForcedDeletion()
+		m.deps.Broker.CheckConditions()
+		if dirs := m.deps.LogGuard.Lost(); len(dirs) > 0 {
+			m.deps.Conditions.Raise(condition.MessagesTruncated, fmt.Sprintf("see %s (%d in all)", dirs[0], len(dirs)))
 		} else {
-			b.conditions.Clear(condition.MessagesTruncated)
+			m.deps.Conditions.Clear(condition.MessagesTruncated)
 		}
-		unanswered := b.registrar.Unanswered()
-		b.conditions.Update(condition.NameServersUnreachable, unanswered >= nameServersLostAfter, "no registration for %s", unanswered.Round(time.Second))
+		unanswered := m.deps.Broker.Unanswered()
+		m.deps.Conditions.Update(condition.NameServersUnreachable, unanswered >= nameServersLostAfter, "no registration for %s", unanswered.Round(time.Second))
 		if unanswered >= nameServersDoubtAfter {
 			doubted = time.Now()
 		}
-		b.health.doubtsNameServers.Store(time.Since(doubted) < nameServersDoubtFor)
+		m.doubtsNameServers.Store(time.Since(doubted) < nameServersDoubtFor)
 	}
 	return nil
 }
 
 // watchFiles reports CommitLog files that have lost their names. Reads and the scrub do not notice that while a file is open.
 // It also notices that an operator has removed truncated messages.
-func (b *Broker) watchFiles(ctx context.Context) {
+func (m *Monitor) watchFiles(ctx context.Context) {
 	for lifecycle.Sleep(ctx, filesPeriod) {
-		b.logGuard.FindLost()
-		if deleted := b.store.DeletedFiles(); len(deleted) > 0 {
-			b.conditions.Raise(condition.FileDeleted, fmt.Sprintf("%d in all, the first of them %s", len(deleted), deleted[0]))
+		m.deps.LogGuard.FindLost()
+		if deleted := m.deps.Store.DeletedFiles(); len(deleted) > 0 {
+			m.deps.Conditions.Raise(condition.FileDeleted, fmt.Sprintf("%d in all, the first of them %s", len(deleted), deleted[0]))
 		} else {
-			b.conditions.Clear(condition.FileDeleted)
+			m.deps.Conditions.Clear(condition.FileDeleted)
 		}
 	}
 }
 
 // checkDisk takes how long the CommitLog has had unflushed data without any progress.
-func (b *Broker) checkDisk(stands time.Duration) {
-	failed, full := b.store.WriteFailed(), b.store.DiskFull()
-	b.conditions.Update(condition.WriteFailed, failed != nil, "%v", failed)
-	b.conditions.Update(condition.DiskFull, full != nil, "%v", full)
-	fsync := b.store.FsyncTimes().Sustained
-	slow := fsync >= fsyncSlow || fsync >= fsyncSuspect && b.health.slowDisk.outpaced.Load()
-	b.conditions.Update(condition.SlowFsync, slow && failed == nil, "the last three took at least %s each", fsync.Round(100*time.Millisecond))
-	limit := b.cfg.Replication.HA.Stall
-	if !b.cfg.SyncFlush {
-		stands -= b.cfg.Store.FlushInterval
+func (m *Monitor) checkDisk(stands time.Duration) {
+	failed, full := m.deps.Store.WriteFailed(), m.deps.Store.DiskFull()
+	m.deps.Conditions.Update(condition.WriteFailed, failed != nil, "%v", failed)
+	m.deps.Conditions.Update(condition.DiskFull, full != nil, "%v", full)
+	fsync := m.deps.Store.FsyncTimes().Sustained
+	slow := fsync >= fsyncSlow || fsync >= fsyncSuspect && m.slowDisk.outpaced.Load()
+	m.deps.Conditions.Update(condition.SlowFsync, slow && failed == nil, "the last three took at least %s each", fsync.Round(100*time.Millisecond))
+	limit := m.cfg.Stall
+	if !m.cfg.SyncFlush {
+		stands -= m.cfg.FlushInterval
 	}
 	// A disk that is known to be slow is not reported as stalled anew during each fsync.
 	stalled := limit > 0 && stands > max(limit, 2*fsync) && failed == nil
-	b.conditions.Update(condition.DiskStalled, stalled, "nothing was flushed for %s", stands.Round(time.Second))
+	m.deps.Conditions.Update(condition.DiskStalled, stalled, "nothing was flushed for %s", stands.Round(time.Second))
 }
 
 // checkForcedDeletion returns for how long forced deletion has been due, and whether it is. The condition lasts until the disk has
 // real room again. Otherwise members whose disks are all full would take turns at looking healthy, each time one deletes a file.
-func (b *Broker) checkForcedDeletion() (since time.Duration, due bool) {
-	b.health.mu.Lock()
-	defer b.health.mu.Unlock()
-	p := b.store.DiskPressure()
-	active := p.Due || p.Near && b.conditions.Has(condition.ForcedDeletion)
+func (m *Monitor) checkForcedDeletion() (since time.Duration, due bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := m.deps.Store.DiskPressure()
+	active := p.Due || p.Near && m.deps.Conditions.Has(condition.ForcedDeletion)
 	if p.Near && !active { // a member that has restarted or rejoined is no healthier than before
-		_, active = b.store.LacksUnexpired()
+		_, active = m.deps.Store.LacksUnexpired()
 	}
-	b.conditions.Update(condition.ForcedDeletion, active, "%.1f %% used, and the limit is %d %%", p.UsedPercent, p.LimitPercent)
+	m.deps.Conditions.Update(condition.ForcedDeletion, active, "%.1f %% used, and the limit is %d %%", p.UsedPercent, p.LimitPercent)
 	if !p.Due {
-		b.health.forcedSince = time.Time{}
+		m.forcedSince = time.Time{}
 		return 0, false
 	}
-	if b.health.forcedSince.IsZero() {
-		b.health.forcedSince = time.Now()
+	if m.forcedSince.IsZero() {
+		m.forcedSince = time.Now()
 	}
-	return time.Since(b.health.forcedSince), true
+	return time.Since(m.forcedSince), true
 }
 
-// awaitsHandOver makes a master leave its files alone while a member with room is about to take over, so that no
+// AwaitsHandOver makes a master leave its files alone while a member with room is about to take over, so that no
 // consumer is moved past messages that the group still has.
-func (b *Broker) awaitsHandOver(ctx context.Context) error {
-	if since, due := b.checkForcedDeletion(); due && since < handOverWaitMax && b.authority != nil && b.authority.HandsOver(ctx) {
+func (m *Monitor) AwaitsHandOver(ctx context.Context) error {
+	if since, due := m.checkForcedDeletion(); due && since < handOverWaitMax && m.deps.Broker.HandsOver(ctx) {
 		return errors.New("the disk is nearly full, and this master first hands over to a member that has room")
 	}
 	return nil
 }
 
-// fitness implements authority.Health.
-type fitness struct {
-	*condition.Set
-
-	broker *Broker
-}
-
-// Conditions adds a replica's early doubt about the NameServers, which is not reported to operators. It leaves out a master's hung read
-// if a successor would probably have the same fault.
-func (f fitness) Conditions(master bool) []condition.Condition {
-	all := f.Active()
-	if master && f.broker.health.slowDisk.shared.Load() && f.broker.repair.Unreadable() == "" {
+// Conditions returns the active conditions for a comparison of the members. It adds a replica's early doubt about the NameServers,
+// which is not reported to operators. It leaves out a master's hung read if a successor would probably have the same fault.
+func (m *Monitor) Conditions(master bool) []condition.Condition {
+	all := m.deps.Conditions.Active()
+	if master && m.slowDisk.shared.Load() && m.deps.Broker.Unreadable() == "" {
 		all = slices.DeleteFunc(all, func(c condition.Condition) bool { return c.Kind == condition.ReadErrors })
 	}
-	if !master && f.broker.health.doubtsNameServers.Load() {
+	if !master && m.doubtsNameServers.Load() {
 		all = append(all, condition.Condition{Kind: condition.NameServersUnreachable})
 	}
 	return all
 }
 
 // Fsync returns the longest of the recent fsyncs.
-func (f fitness) Fsync() time.Duration { return f.broker.store.FsyncTimes().Longest }
+func (m *Monitor) Fsync() time.Duration { return m.deps.Store.FsyncTimes().Longest }
 
 // Dispatched returns the end of what the ConsumeQueues cover.
-func (f fitness) Dispatched() int64 { return f.broker.store.Dispatched().Load() }
+func (m *Monitor) Dispatched() int64 { return m.deps.Store.Dispatched().Load() }
+
+// Raise makes a condition active that the authority has detected.
+func (m *Monitor) Raise(kind condition.Kind, detail string) { m.deps.Conditions.Raise(kind, detail) }
+
+// Clear ends such a condition.
+func (m *Monitor) Clear(kind condition.Kind) { m.deps.Conditions.Clear(kind) }

@@ -1,4 +1,4 @@
-package broker
+package health
 
 import (
 	"cmp"
@@ -39,23 +39,23 @@ type slowDisk struct {
 
 // watchSlowDisk detects fsyncs that are slow only in comparison, and reports reads that fail or hang (ADR 0039). It must not
 // use the disk itself, and sends no request while the disk is fast.
-func (b *Broker) watchSlowDisk(ctx context.Context) {
-	d := &b.health.slowDisk
+func (m *Monitor) watchSlowDisk(ctx context.Context) {
+	d := &m.slowDisk
 	var slowPolls int
 	var flushed int64
 	for lifecycle.Poll(ctx, time.Second) {
-		hangs, fsync, durable := b.store.PollReads(), b.store.FsyncTimes().Sustained, b.store.Durable().Load()
-		if fsync < fsyncSuspect || !b.cfg.SyncFlush {
+		hangs, fsync, durable := m.deps.Store.PollReads(), m.deps.Store.FsyncTimes().Sustained, m.deps.Store.Durable().Load()
+		if fsync < fsyncSuspect || !m.cfg.SyncFlush {
 			slowPolls = 0
 			d.outpaced.Store(false)
 		} else if durable != flushed {
 			slowPolls++
 		}
 		flushed = durable
-		if _, err := b.role.Current(); err != nil {
+		if !m.deps.Broker.HasTerm() {
 			slowPolls = 0
 		} else if hangs || slowPolls >= fsyncSuspectPolls {
-			slowest, complete, slowMaster := b.otherDisks(ctx, durable)
+			slowest, complete, slowMaster := m.otherDisks(ctx, durable)
 			d.shared.Store(slowMaster || slowest >= fsyncSuspect)
 			if slowPolls >= fsyncSuspectPolls {
 				slowPolls = 0
@@ -68,21 +68,21 @@ func (b *Broker) watchSlowDisk(ctx context.Context) {
 			}
 		}
 		// This follows the update of shared, so that no heartbeat has the one without the other.
-		unreadable := b.repair.Unreadable()
-		b.conditions.Update(condition.ReadErrors, hangs || unreadable != "", "%s", cmp.Or(unreadable, "a read has not returned for several seconds"))
+		unreadable := m.deps.Broker.Unreadable()
+		m.deps.Conditions.Update(condition.ReadErrors, hangs || unreadable != "", "%s", cmp.Or(unreadable, "a read has not returned for several seconds"))
 	}
 }
 
 // otherDisks returns the longest recent fsync of the other members, and whether one of them was slow as master. The result is
 // complete if there are other members, and each reports its fsyncs and has the log up to end. A member that is catching up reads
 // from the master's disk, which may explain why that disk is slow.
-func (b *Broker) otherDisks(ctx context.Context, end int64) (slowest time.Duration, complete, slowMaster bool) {
+func (m *Monitor) otherDisks(ctx context.Context, end int64) (slowest time.Duration, complete, slowMaster bool) {
 	ctx, cancel := context.WithTimeout(ctx, otherDisksTimeout)
 	defer cancel()
-	members := b.peers.Members(ctx)
+	members := m.deps.Broker.Members(ctx)
 	complete = len(members) > 0
 	for _, addr := range members {
-		runtime, err := peerlog.Runtime(ctx, b.outgoing, addr)
+		runtime, err := peerlog.Runtime(ctx, m.deps.Client, addr)
 		millis, noFsync := strconv.ParseInt(runtime[fsyncKey], 10, 64) // earlier releases do not report it
 		stored, noEnd := strconv.ParseInt(runtime["commitLogMaxOffset"], 10, 64)
 		complete = complete && err == nil && noFsync == nil && noEnd == nil && stored >= end
@@ -91,10 +91,10 @@ func (b *Broker) otherDisks(ctx context.Context, end int64) (slowest time.Durati
 	return slowest, complete, slowMaster
 }
 
-// slowDiskRuntime adds to GET_BROKER_RUNTIME_INFO.
-func (b *Broker) slowDiskRuntime(table map[string]string) {
-	table[fsyncKey] = strconv.FormatInt(b.store.FsyncTimes().Longest.Milliseconds(), 10)
-	if at := b.health.slowDisk.asMaster.Load(); at != nil && time.Since(*at) < slowMasterFor {
+// Runtime adds to GET_BROKER_RUNTIME_INFO.
+func (m *Monitor) Runtime(table map[string]string) {
+	table[fsyncKey] = strconv.FormatInt(m.deps.Store.FsyncTimes().Longest.Milliseconds(), 10)
+	if at := m.slowDisk.asMaster.Load(); at != nil && time.Since(*at) < slowMasterFor {
 		table[slowMasterKey] = "true"
 	}
 }
