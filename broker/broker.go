@@ -275,7 +275,7 @@ func (b *Broker) openTables() (err error) {
 		return b.search().Remedy(err)
 	}
 	if b.cfg.Light.Enabled {
-		if err = b.importLMQOffsets(); err != nil {
+		if err = light.ImportOffsets(b.store, b.offsets, b.logger); err != nil {
 			return fmt.Errorf("import RocketMQ's consumer offsets: %w", err)
 		}
 	}

@@ -1,10 +1,7 @@
 package broker
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"io/fs"
 	"net/netip"
 
 	"github.com/quorate/quorate/broker/internal/deliver/light"
@@ -12,9 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/storage/lightqueue"
-	"github.com/quorate/quorate/internal/storage/lightqueue/lmqoffsets"
 )
 
 // openLight precedes openPop.
@@ -136,39 +131,6 @@ func (b cursors) Move(ctx context.Context, m offset.Move) error {
 		}
 	}
 	return b.popping.Move(ctx, m)
-}
-
-// importLMQOffsets moves lmqConsumerOffset.json into the consumer offsets. If RocketMQ ran last, it ignored consumerOffset.json. Otherwise
-// the file is an export or was ignored, and moves no group back.
-func (b *Broker) importLMQOffsets() error {
-	content, err := b.store.ReadConfigFile(lmqoffsets.Name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	file, err := lmqoffsets.Parse(lmqoffsets.Name, content)
-	if err != nil {
-		return err
-	}
-	if b.store.WasForeign() {
-		b.offsets.Each(func(group, name string, _ int32, _ int64) { b.offsets.Remove(group, name) })
-	}
-	if content, err = fastjson.Marshal(offset.Content{OffsetTable: file.All()}); err != nil {
-		return err
-	}
-	leftOut, err := b.offsets.Adopt(content, true)
-	for key, cause := range leftOut {
-		b.logger.Warn("skipping a consumer offset", "file", lmqoffsets.Name, "key", key, "error", cause)
-	}
-	if err = cmp.Or(err, b.offsets.Begin()); err != nil {
-		return err
-	}
-	if err := b.offsets.Load(); err != nil { // the file is no longer missing
-		return err
-	}
-	return b.store.RemoveConfigFile(lmqoffsets.Name)
 }
 
 // lightBacklogs is ops.Handlers.LiteLags.
