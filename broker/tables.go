@@ -2,13 +2,11 @@ package broker
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/quorate/quorate/broker/internal/state/changelog"
+	"github.com/quorate/quorate/broker/internal/state/replicagroup"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -43,16 +41,8 @@ func (b *Broker) guardCopies(routes [][]remoting.Route) [][]remoting.Route {
 // tables brings topics and groups that an operator changes at a master to whoever the Controllers could elect next.
 type tables struct{ *Broker }
 
-// tellMax bounds how long a change waits for replicas, tellPause is between two attempts.
-const (
-	tellMax   = 2 * time.Second
-	tellPause = 50 * time.Millisecond
-)
-
-// Tell waits until every member of the sync-state set has what the tables say now: any of them may be the next master, and so may
-// whoever is about to enter. It fails at a replica, and does nothing without leases, where replicas copy the tables
-// every few seconds. One that has just entered the set may not be known by its address yet, nor know its master: it is told
-// again.
+// Tell waits until every member that can be elected next has the present tables. It fails at a replica, and does nothing without
+// leases, where replicas copy the tables every few seconds.
 func (b tables) Tell(ctx context.Context) error { return b.tell(ctx, protocol.SyncTablesRequest{}) }
 
 // tellOffsets is Tell including consumer offsets.
@@ -83,69 +73,18 @@ func (b tables) tell(ctx context.Context, req protocol.SyncTablesRequest) error 
 		return protocol.Errorf(protocol.SystemError, "change not replicated: this broker is not the master, so only it has the change; repeat it at the master")
 	}
 	req.Deletions = new(true)
-	ctx, cancel := context.WithTimeout(ctx, tellMax)
-	defer cancel()
-	for {
-		failed := b.tellAll(ctx, req)
-		if failed == nil {
-			return nil
-		}
-		if !b.authority.Leads() {
-			return protocol.Errorf(protocol.SystemError, "change not replicated: this broker is no longer the master; retry at the new master")
-		}
-		select {
-		case <-time.After(tellPause):
-		case <-ctx.Done():
-			return protocol.Errorf(protocol.SystemError,
-				"change applied on the master but not replicated, so a failover may lose it: %v; retry once the replica is back or has left the SyncStateSet", failed)
-		}
-	}
+	return b.notifier().NotifyAll(ctx, req)
 }
 
-// tellAll tells the members that the set has now.
-func (b tables) tellAll(ctx context.Context, req protocol.SyncTablesRequest) error {
-	provisional := b.authority.Provisional() // first, so that a replica which ends this state is in the set below
-	v, self, set := b.authority.View(), b.authority.ID(), b.authority.Awaited()
-	if !set.Has(self) { // the set ends with the term
-		return errors.New("this broker is no longer the master")
-	}
-	if provisional {
-		return errors.New("no replica has joined this master since its election")
-	}
-	req.MasterEpoch = int32(v.Epoch)
-	others := b.role.Others(ctx)
-	answers := make(chan error, set.Size())
-	for _, id := range set.IDs() {
-		go func() {
-			if id == self {
-				answers <- nil
-				return
-			}
-			answers <- b.tellOne(ctx, id, others[int64(id)], &req)
-		}()
-	}
-	var failed error
-	for range set.Size() {
-		failed = errors.Join(failed, <-answers)
-	}
-	return failed
+func (b tables) notifier() replicagroup.Notifier {
+	return replicagroup.Notifier{Authority: b.authority, Members: b.role, Client: b.outgoing}
 }
 
 // introduce gives a replica everything before it enters the set. Progress of consumers falls by no more than a period from then on.
 func (b tables) introduce(ctx context.Context, id ha.BrokerID, addr string, epoch ha.MasterEpoch) error {
 	// A deletion without a record may lie beyond the confirmed offset, which may be waiting for this replica.
 	confirmed := b.topics.LastDeletion() <= b.store.Confirmed().Load()
-	return b.tellOne(ctx, id, addr, &protocol.SyncTablesRequest{MasterEpoch: int32(epoch), Progress: new(true), Deletions: &confirmed})
-}
-
-func (b tables) tellOne(ctx context.Context, id ha.BrokerID, addr string, req *protocol.SyncTablesRequest) error {
-	if addr == "" {
-		return fmt.Errorf("broker %d of the SyncStateSet is not registered with any NameServer", id)
-	}
-	if _, err := remoting.InvokeTyped(ctx, b.outgoing, addr, req, nil, nil); err != nil {
-		return fmt.Errorf("broker %d at %s: %w", id, addr, err)
-	}
-	return nil
+	return b.notifier().Notify(ctx, id, addr, &protocol.SyncTablesRequest{MasterEpoch: int32(epoch), Progress: new(true), Deletions: &confirmed})
 }
 
 // syncTables is QUORATE_SYNC_TABLES.

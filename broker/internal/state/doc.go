@@ -2,7 +2,7 @@
 //
 //   - logread reads its records and reports damage, and lookup turns a failed lookup in the store into an error.
 //   - staged appends a master's own records, and waits for their acknowledgement later.
-//   - replicagroup is its view of the replica group: Master for a change, and Copier for what a replica fetches.
+//   - replicagroup is its view of the replica group: Master and Notifier for a change, and Copier for what a replica fetches.
 //   - feature withholds a kind of record while a replica runs a release that cannot read it.
 //   - changelog orders a metadata table by its last changes, and paging divides it into responses.
 //
