@@ -139,7 +139,7 @@ func (k *Keeper[C]) AwaitNewLog(ctx context.Context) {
 			lifecycle.Sleep(ctx, firstFetchRetry)
 		} else {
 			lifecycle.Sleep(ctx, syncRetry)
-			k.syncSoon() // without a registration, no NameServer reports a change
+			k.soon.Raise() // without a registration, no NameServer reports a change
 		}
 	}
 }

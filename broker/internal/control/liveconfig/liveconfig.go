@@ -3,6 +3,9 @@
 //
 // Start opens a broker with the settings that it has accepted, and records them in a Layer. While the broker runs, its Keeper follows the
 // NameServers, checks and applies changes, and keeps a broker whose settings may be out of date from losing messages.
+//
+// Keeper.Run is the only lasting goroutine. It wakes when a NameServer's key-value config changes, and on a timer while a synchronization is
+// unfinished. The lock saving is held across the write of the cluster settings. It comes before mu, which is held while an update is saved.
 package liveconfig
 
 import (
@@ -83,7 +86,7 @@ type Keeper[C any] struct {
 	// started is the configuration with which the broker was built, and initial the broker's own part of that.
 	started, initial config[C]
 
-	soon   chan struct{}       // capacity 1: the cluster settings are synchronized now
+	soon   lifecycle.Signal    // makes Run synchronize the cluster settings now
 	saving lifecycle.SlowMutex // held while the cluster settings are adopted and saved
 
 	newLogHeld       atomic.Bool // see HoldNewLog
@@ -99,7 +102,7 @@ type Keeper[C any] struct {
 // New returns the Keeper of a broker that Start has opened with a configuration and a Layer.
 func New[C any](started C, l *Layer[C], deps Deps[C]) *Keeper[C] {
 	c := configOf(l.schema, started)
-	return &Keeper[C]{deps: deps, schema: l.schema, started: c, initial: l.own, running: c, cluster: l, soon: make(chan struct{}, 1)}
+	return &Keeper[C]{deps: deps, schema: l.schema, started: c, initial: l.own, running: c, cluster: l, soon: lifecycle.NewSignal()}
 }
 
 // Current returns the configuration that the broker runs with now.

@@ -49,13 +49,6 @@ func (k *Keeper[C]) Run(ctx context.Context) error {
 	}
 }
 
-func (k *Keeper[C]) syncSoon() {
-	select {
-	case k.soon <- struct{}{}:
-	default:
-	}
-}
-
 // synchronize adopts the NameServers' changes, and writes those back that one of them lacks, unless it may be another
 // cluster's. It is not finished while one may lack any.
 func (k *Keeper[C]) synchronize(ctx context.Context) (finished bool, err error) {

@@ -132,7 +132,7 @@ func (k *Keeper[C]) change(values conf.Values, onlyCheck bool) (warnings []strin
 		warnings = append(warnings, k.advertise(address))
 	}
 	if *k.cluster = layer; layer.saved.Document.Revision > 0 {
-		k.syncSoon() // which saves the accepted values
+		k.soon.Raise() // which saves the accepted values
 	}
 	if aboutReplication(values) {
 		warnings = append(warnings, k.deps.Broker.Warn(k.running.advice())...)
