@@ -1,5 +1,13 @@
-// Package broker composes one broker node from its features. It has no behaviour of its own: requests are answered by the
-// packages below it, which never see each other except through small interfaces that are filled in here.
+// Package broker composes one broker from the packages below it, which serve the requests. It owns:
+//
+//   - Config, and the order in which the parts are opened, run and closed (broker.go, run.go).
+//   - The request table (routes.go), and the small adapters through which one part uses another.
+//   - The list of replicated states (derived.go, states.go), which takes each of them through truncation, promotion and retention.
+//   - The steps that span several states: what a deletion removes (deletions.go), when a CommitLog file may be deleted (retention.go),
+//     and the background tasks of each role (tasks.go, acting.go).
+//   - Member, which replaces a Broker whose store must be repaired.
+//
+// New behaviour belongs in a package below internal, with only its wiring here.
 package broker
 
 import (

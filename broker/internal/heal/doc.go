@@ -9,7 +9,8 @@
 //
 //   - repair replaces damaged records within the log, and scrubs the store to find them.
 //   - refill fetches the files that precede the log, and ends copies the ends of queues that have no record left.
-//   - rewind moves consumers back after a lost tail or a recreated topic, so that they skip nothing.
+//   - rewind moves consumers back after a lost tail or a recreated topic, so that they skip nothing. losttail decides whether a tail was lost.
+//   - health detects a full, slow or failing disk and unreachable NameServers, as conditions that make a master hand over.
 //   - logid refuses a foreign log, and wallclock notices a wrong clock.
 //
 // peerlog lists the other members and reads their logs for these repairs.

@@ -1,5 +1,7 @@
 // Package health detects the conditions that every broker can have on its own disk and network: a disk that fails, fills, stalls or is
 // slow, deleted files, and unreachable NameServers. It also says which of them count when the Controllers compare the members (ADR 0039).
+//
+// Monitor.Run polls on one goroutine, which waits for neither the disk nor the network. Two more look for deleted files and for a slow disk.
 package health
 
 import (
