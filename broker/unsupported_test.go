@@ -22,7 +22,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// javaStore is a copy of a store that RocketMQ 5.5.0 wrote; internal/survey/testdata/README.md describes each.
+// javaStore is a copy of a store that RocketMQ 5.5.0 wrote; internal/heal/unsupported/testdata/README.md describes each.
 type javaStore struct {
 	*testing.T
 	cfg broker.Config
@@ -30,7 +30,7 @@ type javaStore struct {
 
 func copyJavaStore(t *testing.T, name string) *javaStore {
 	t.Helper()
-	archive, err := zip.OpenReader("internal/survey/testdata/stores.zip")
+	archive, err := zip.OpenReader("internal/heal/unsupported/testdata/stores.zip")
 	require.NoError(t, err)
 	defer func() { require.NoError(t, archive.Close()) }()
 	files, err := fs.Sub(archive, name)
