@@ -182,7 +182,7 @@ type Broker struct {
 	sendGate        sendgate.Gate
 	replicaFeatures feature.Replicas
 	lost            losses
-	fileUnrepaired  bool // repairFiles had to leave a damaged file
+	fileUnrepaired  bool // the start had to leave a damaged metadata file
 }
 
 // New opens the store, recovers and builds everything; it starts nothing. cfg.Network.ListenPort is the port that clients
@@ -252,17 +252,17 @@ func build(cfg Config, deps Deps) (_ *Broker, err error) {
 	if b.router, err = remoting.NewRouter(b.Routes()...); err != nil {
 		return nil, err
 	}
-	b.adoptFiles()
+	b.metadataRepair().Adopt()
 	return b, nil
 }
 
 func (b *Broker) component(name string) *slog.Logger { return b.logs.With("component", name) }
 
 func (b *Broker) openTables() (err error) {
-	if err := b.setAsideMisspelledTables(); err != nil {
+	if err := b.metadataRepair().SetAsideMisspelled(); err != nil {
 		return err
 	}
-	b.repairFiles()
+	b.fileUnrepaired = b.metadataRepair().Repair()
 	now := b.cfg.Store.Now
 	if err = b.openJournals(); err != nil {
 		return b.search().Remedy(err)

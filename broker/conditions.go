@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/heal/health"
+	"github.com/quorate/quorate/broker/internal/heal/repair"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/observe/ratelog"
@@ -69,4 +70,15 @@ func (b monitored) Unanswered() time.Duration { return b.registrar.Unanswered() 
 func (b monitored) CheckConditions() {
 	b.settings.CheckConditions()
 	b.checkConnections()
+}
+
+// metadataRepaired ends the condition that openPeers raised for the list of members, unless another file is still damaged.
+func (b *Broker) metadataRepaired() {
+	if !b.fileUnrepaired {
+		b.conditions.Clear(condition.MetadataDamaged)
+	}
+}
+
+func (b *Broker) metadataRepair() repair.Metadata {
+	return repair.Metadata{Store: b.store, FS: b.cfg.files(), Root: b.cfg.Store.RootDir, Conditions: b.conditions, Events: b.events, Logger: b.logger}
 }

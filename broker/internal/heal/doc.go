@@ -7,7 +7,7 @@
 //
 // While the broker runs:
 //
-//   - repair replaces damaged records within the log, and scrubs the store to find them.
+//   - repair replaces damaged records within the log, and scrubs the store to find them. At a start, it repairs metadata files from their copies.
 //   - refill fetches the files that precede the log, and ends copies the ends of queues that have no record left.
 //   - rewind moves consumers back after a lost tail or a recreated topic, so that they skip nothing. losttail decides whether a tail was lost.
 //   - health detects a full, slow or failing disk and unreachable NameServers, as conditions that make a master hand over.

@@ -1,4 +1,4 @@
-package broker
+package repair
 
 import (
 	"fmt"
@@ -10,15 +10,15 @@ import (
 	"github.com/quorate/quorate/store/checkpoint"
 )
 
-// setAsideMisspelledTables renames each metadata file whose table's field is misspelled, so that its last saved version is read
+// SetAsideMisspelled renames each metadata file whose table's field is misspelled, so that its last saved version is read
 // instead of an empty table. It fails for such a file without a backup, and leaves an empty object, which is no typing error.
 // It runs before anything writes these files.
-func (b *Broker) setAsideMisspelledTables() error {
+func (m Metadata) SetAsideMisspelled() error {
 	for _, name := range storefiles.ConfigNames(storefiles.Summed) {
 		if storefiles.Field(name) == "" {
 			continue
 		}
-		fsys, file := b.cfg.files(), path.Join(b.cfg.Store.RootDir, "config", name)
+		fsys, file := m.FS, path.Join(m.Root, "config", name)
 		content, err := filesum.Read(fsys, file)
 		if err != nil {
 			continue // the table's owner reports a file that it cannot read
@@ -34,7 +34,7 @@ func (b *Broker) setAsideMisspelledTables() error {
 		if err := fsys.Rename(file, aside); err != nil {
 			return fmt.Errorf("%s has no %s field, and cannot be set aside; correct the field's name: %w", file, field, err)
 		}
-		b.logger.Error("metadata file lacks its table; using its copy if that is current, or else its .bak file, which may lack the last change",
+		m.Logger.Error("metadata file lacks its table; using its copy if that is current, or else its .bak file, which may lack the last change",
 			"file", file, "field", field, "remedy",
 			"to recover a manual edit, stop the broker, restore the file from "+aside+", correct the field's name, and restart")
 	}
