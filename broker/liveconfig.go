@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
@@ -40,8 +39,6 @@ func (c Config) outgoing(deps Deps) remoting.ClientConfig {
 }
 
 func (c Config) files() vfs.FS { return cmp.Or(c.Store.FS, vfs.OS()) }
-
-func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
 func (b *Broker) openSettings() {
 	b.settings = liveconfig.New(b.cfg, b.deps.clusterLayer, liveconfig.Deps[Config]{

@@ -2,75 +2,40 @@ package broker
 
 import (
 	"context"
-	"errors"
+	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/broker/authority"
+	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
+	"github.com/quorate/quorate/broker/internal/heal/startup"
+	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
+	"github.com/quorate/quorate/store"
 )
-
-const (
-	// memberInterval is the time between two polls of a Member's tasks. They make requests only while there is something to repair.
-	memberInterval = time.Second
-	// A store in memory holds no message. Its small files keep what it preallocates low.
-	scratchFileBytes = 1 << 20
-	scratchDiskBytes = 1 << 30
-)
-
-// errReplace ends the run of a broker whose store is about to be changed.
-var errReplace = errors.New("the broker restarts to repair its store")
 
 // Member is a Broker that gets over a store it cannot use, with the help of its replica group (ADR 0042). It copies unreadable metadata
 // from another member. In Controller mode it also replaces a store that is damaged or too far behind by an empty one.
 type Member struct {
 	*Broker
 
-	given     Config // for the real store
-	givenDeps Deps
-	// refused is why the store could not be opened. Broker then stands on an empty store in memory, and only reports that.
-	refused *rejoin.Cause
-	// unreadable are the tables to copy, if that is the remedy for refused.
-	unreadable []metadataTable
-	// missing says that their files do not exist, so the broker can also start without them.
-	missing bool
-	// repair is set by the task that ends the run with errReplace. It is called once the store is closed.
-	repair func(context.Context) error
-	// mending is the state of the attempts to repair a refused CommitLog during the wait. A successor inherits it.
-	mending mending
+	builder builder // of brokers on the real store
+	start   *startup.Start[builtBroker]
 }
 
 // Open is New for a broker that repairs its store if enableAutoRepair is set. Where New fails and the other members may be able to
 // help, it returns a Member that waits for them. Open first fetches the cluster settings; New uses the stored ones.
 func Open(ctx context.Context, cfg Config, deps Deps) (*Member, error) {
 	return withClusterSettings(ctx, cfg, deps, true, func(cfg Config, deps Deps) (*Member, error) {
-		if cfg.checkMetadataCopied() == nil {
-			if m := openForMissing(ctx, cfg, deps); m != nil {
-				return m, nil
-			}
+		from := builder{cfg, deps}
+		start, err := startup.Open(ctx, from, deps.Logger)
+		if err != nil {
+			return nil, err
 		}
-		return openAsItIs(ctx, cfg, deps)
+		return &Member{Broker: start.Broker.Broker, builder: from, start: start}, nil
 	})
-}
-
-// openAsItIs is Open without the wait for missing tables, which a process has only once.
-func openAsItIs(ctx context.Context, cfg Config, deps Deps) (*Member, error) {
-	m := &Member{given: cfg, givenDeps: deps}
-	err := cfg.checkMetadataCopied()
-	if err == nil {
-		m.Broker, err = newRepaired(ctx, cfg, deps)
-	}
-	if err == nil && cfg.rejoins() {
-		err = m.checkTail()
-	}
-	if err != nil {
-		return openWaiting(ctx, cfg, deps, err)
-	}
-	return m, nil
 }
 
 // Run is Broker.Run, and leaves the listeners closed. If the broker has stopped to repair its store, Run closes it and returns its
@@ -78,92 +43,35 @@ func openAsItIs(ctx context.Context, cfg Config, deps Deps) (*Member, error) {
 func (m *Member) Run(ctx context.Context, l Listeners) (next *Member, err error) {
 	ended := m.run(ctx, l)
 	_ = l.Close() // it fails for those that their servers have closed
-	cfg := m.given
-	if m.refused == nil {
-		cfg = m.Config() // with what was changed at run time
-		cfg.Store = m.given.Store
+	from := m.builder
+	if !m.start.Waits() {
+		from.cfg = m.Config() // with what was changed at run time
+		from.cfg.Store = m.builder.cfg.Store
 	}
-	rolledBack := m.refused == nil && cfg.rejoins() && errors.Is(ended, authority.ErrCopied) && ctx.Err() == nil
-	if m.repair == nil && !rolledBack {
-		return nil, ended
+	start, err := m.start.Next(ctx, from, ended)
+	if start == nil {
+		return nil, err
 	}
-	if err := m.Close(); err != nil {
-		m.logger.Warn("cannot close the store before its repair", "error", err)
-	}
-	if rolledBack && m.repair == nil {
-		next, err = openWaiting(ctx, cfg, m.givenDeps, ended)
-	} else if err = m.repair(ctx); err == nil && ctx.Err() == nil {
-		next, err = openAsItIs(ctx, cfg, m.givenDeps)
-	}
-	if _, other := errors.AsType[otherDamageError](err); other && ctx.Err() == nil {
-		next, err = openWaiting(ctx, cfg, m.givenDeps, err)
-	}
-	if next != nil {
-		next.access.Inherit(m.access)
-		next.inheritMending(m.mending)
-	}
-	return next, err
+	next = &Member{Broker: start.Broker.Broker, builder: from, start: start}
+	next.access.Inherit(m.access)
+	return next, nil
 }
 
 func (m *Member) run(ctx context.Context, l Listeners) error {
 	g := lifecycle.Group{Logger: m.logger}
 	switch {
-	case m.refused != nil:
+	case m.start.Waits():
 		if err := m.addReporting(&g, l); err != nil {
 			return err
 		}
-	case m.given.rejoins():
+	case m.builder.cfg.rejoins():
 		g.Add("broker", func(ctx context.Context) error { return m.Broker.Run(ctx, l) })
-		g.Add("former store", m.finishRejoin)
+		g.Add("former store", m.start.FinishRejoin)
 	default:
 		return m.Broker.Run(ctx, l)
 	}
-	if len(m.unreadable) > 0 {
-		g.Add("metadata repair", m.awaitMetadata)
-	} else {
-		g.Add("rejoin", m.awaitRejoin)
-	}
+	g.Add("store repair", m.start.Repair)
 	return g.Run(ctx)
-}
-
-// openWaiting returns a Member that waits to repair its store, or refusal if it never will.
-func openWaiting(ctx context.Context, cfg Config, deps Deps, refusal error) (_ *Member, err error) {
-	cause, damage := cfg.causeOf(refusal)
-	m := &Member{given: cfg, givenDeps: deps, refused: &cause}
-	if _, other := errors.AsType[otherDamageError](refusal); !other && (!damage || isMetadataError(refusal) || cfg.badSector(refusal)) {
-		m.unreadable = cfg.unreadableTables(deps, refusal)
-	}
-	possible := m.mayEverCopy
-	switch {
-	case len(m.unreadable) > 0:
-	case damage && cfg.rejoins():
-		possible = m.mayEverRejoin
-	default:
-		return nil, refusal
-	}
-	deps.Logger = deps.Logger.With("store", "temporary, in memory")
-	if m.Broker, err = build(cfg.asReplica().onScratchStore(), deps); err != nil {
-		return nil, errors.Join(refusal, err)
-	}
-	if err := possible(ctx); err != nil {
-		return nil, errors.Join(refusal, err, m.Close())
-	}
-	m.logger.Error("cannot use the store; waiting to repair it with the help of the other members of the replica group", "error", refusal)
-	return m, nil
-}
-
-// asReplica keeps New from doing what a configured master does at its start, such as beginning an epoch.
-func (c Config) asReplica() Config {
-	if !c.Replication.Controller.Enabled {
-		c.Replication.Role, c.Identity.ID = Slave, max(c.Identity.ID, 1)
-	}
-	return c
-}
-
-func (c Config) onScratchStore() Config {
-	s := &c.Store
-	s.FS, s.CommitLogFileSize, s.IndexEnable, s.Recovering = vfs.NewMemory(scratchDiskBytes), scratchFileBytes, false, nil
-	return c
 }
 
 // addReporting adds all that a waiting broker serves. It contacts no NameServer or Controller as a member, and refuses every request
@@ -196,25 +104,76 @@ func (m *Member) addReporting(g *lifecycle.Group, l Listeners) (err error) {
 	return nil
 }
 
-func (b *Broker) groupPeers() rejoin.Peers {
-	return rejoin.Peers{
-		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Addr: b.addr, Client: b.outgoing, Controllers: b.authority.Remote(),
-		NameServers: b.nameServers,
+// rejoins reports whether the broker may set its store aside. With ignoreUnsupportedState the store may hold what no other member has.
+func (c Config) rejoins() bool {
+	controller := c.Replication.Controller
+	return c.AutoRepair && controller.Enabled && controller.Keeper.Leased() && !c.IgnoreUnsupportedState
+}
+
+// startup returns the settings that decide about repairs at a start.
+func (c Config) startup() startup.Config {
+	controlled := c.Replication.Controller.Enabled
+	return startup.Config{
+		Store: c.Store, Group: peerlog.Keys{Cluster: c.Identity.Cluster, Name: c.Identity.Name, SizeMin: c.groupSizeMin(), Controlled: controlled},
+		AutoRepair: c.AutoRepair, Listens: c.ListensForReplicas(), StaticMaster: !controlled && c.Replication.Role != Slave, Rejoins: c.rejoins(),
 	}
 }
 
-// surveyGroup asks every member for its state. A static group includes the members that the store of cfg remembers.
-func (b *Broker) surveyGroup(ctx context.Context, cfg Config) (rejoin.Group, error) {
-	peers := b.groupPeers()
-	peers.Directory = cfg.directory()
-	return peers.QueryMembers(ctx, rejoin.All)
+// builder implements startup.Builder.
+type builder struct {
+	cfg  Config
+	deps Deps
 }
 
-// obstacle is the detail of a condition: what keeps a repair from happening, and what it is needed for.
-func obstacle(err, cause error) string {
-	return oneLine(err) + ". The store needs repair because: " + oneLine(cause)
+func (f builder) Config() startup.Config { return f.cfg.startup() }
+
+func (f builder) Build(o startup.Options) (builtBroker, error) {
+	cfg, deps := f.cfg, f.deps
+	cfg.Store, deps.Logger = o.Store, o.Logger
+	cfg.IgnoreUnsupportedState = cfg.IgnoreUnsupportedState || o.IgnoreUnsupported
+	if o.AsReplica && !cfg.Replication.Controller.Enabled {
+		cfg.Replication.Role, cfg.Identity.ID = Slave, max(cfg.Identity.ID, 1)
+	}
+	b, err := build(cfg, deps)
+	return builtBroker{b}, err
 }
 
-func isAny(err error, targets ...error) bool {
-	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+func (f builder) Connect() (rejoin.Peers, error) {
+	self, register, quiet := f.cfg.Identity, f.cfg.Register, slog.New(slog.DiscardHandler)
+	addr, _, err := advertised(self.IP1, f.cfg.Network.ListenPort)
+	if err != nil {
+		return rejoin.Peers{}, err
+	}
+	p := rejoin.Peers{
+		Cluster: self.Cluster, Broker: self.Name, Addr: addr, Client: remoting.NewClient(f.cfg.outgoing(f.deps), quiet),
+		NameServers: nameservers.NewList(register.NameServers, register.Discovery, f.deps.Dial, quiet),
+	}
+	if c := f.cfg.Replication.Controller; c.Enabled {
+		p.Controllers = authority.NewRemote(p.Client, authority.SplitAddrs(c.Keeper.Controllers), self.Cluster, self.Name, addr, c.Keeper)
+	}
+	return p, nil
+}
+
+// builtBroker implements startup.Broker.
+type builtBroker struct{ *Broker }
+
+func (b builtBroker) Parts() startup.Parts {
+	return startup.Parts{
+		Store: b.store, Events: b.events, Conditions: b.conditions, LogGuard: b.logGuard, Authority: b.authority, Logger: b.logger,
+		Peers: rejoin.Peers{
+			Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Addr: b.addr, Client: b.outgoing, Controllers: b.authority.Remote(),
+			NameServers: b.nameServers,
+		},
+	}
+}
+
+func (b builtBroker) Retention() store.RetentionConfig { return b.Config().Live.Retention }
+
+// CaughtUp goes by the lag for a learner, which never enters the SyncStateSet.
+func (b builtBroker) CaughtUp() bool {
+	if !b.cfg.Replication.Controller.Keeper.AsyncLearner {
+		return b.authority.InSyncStateSet()
+	}
+	s := b.role.State()
+	return s.Follows != nil && s.Follows.Connected && s.Follows.MasterEnd-s.Appended <= s.Policy.MaxGapNotInSync
 }

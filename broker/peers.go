@@ -12,7 +12,7 @@ import (
 
 // openPeers lets this broker and the other members of its replica group read each other's CommitLogs, and fetch missing files.
 func (b *Broker) openPeers() {
-	directory := b.cfg.readDirectory(b.store)
+	directory := peerlog.ReadDirectory(b.store, b.cfg.startup().Group)
 	group := peerlog.Group{
 		Self: b.addr, ID: b.cfg.Identity.ID, Live: b.liveMembers, Master: b.role.MasterAddr,
 		SizeMin: func() int { return b.Config().groupSizeMin() },
@@ -68,14 +68,4 @@ func (c Config) groupSizeMin() int {
 		return max(size, 2)
 	}
 	return size
-}
-
-func (c Config) readDirectory(files peerlog.ConfigFiles) peerlog.Directory {
-	return peerlog.ReadDirectory(files, peerlog.Keys{
-		Cluster: c.Identity.Cluster, Name: c.Identity.Name, SizeMin: c.groupSizeMin(), Controlled: c.Replication.Controller.Enabled,
-	})
-}
-
-func (c Config) directory() peerlog.Directory {
-	return c.readDirectory(peerlog.ClosedStore{FS: c.files(), Root: c.Store.RootDir})
 }

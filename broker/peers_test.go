@@ -45,9 +45,10 @@ func TestWhichBrokersExpectAPeer(t *testing.T) {
 			c.Replication.Role, c.Live.Quorum.TotalReplicas, c.Live.Quorum.InSyncReplicas = r.role, r.total, r.inSync
 			require.NoError(t, c.Store.FS.MkdirAll("/store/config"))
 			require.NoError(t, vfs.WriteFile(c.Store.FS, "/store/config/"+list.file, []byte(list.content)))
-			require.Equal(t, r.static || list.remembers, c.directory().Expected(), name)
+			hasPeer := func() bool { return c.startup().Directory().Expected() }
+			require.Equal(t, r.static || list.remembers, hasPeer(), name)
 			c.Replication.Controller.Enabled = true
-			require.Equal(t, r.controlled, c.directory().Expected(), "in Controller mode: %s", name)
+			require.Equal(t, r.controlled, hasPeer(), "in Controller mode: %s", name)
 		}
 	}
 }

@@ -13,7 +13,3 @@ func (b *Broker) openRefill(members peerlog.Directory) {
 		ExpectsPeers: members.Expected(),
 	})
 }
-
-// repairsHoles reports whether a missing CommitLog file is fetched from a peer. A rejoin would wait for good if every member has
-// lost a file.
-func (c Config) repairsHoles() bool { return c.AutoRepair && c.directory().Expected() }

@@ -2,9 +2,11 @@ package broker
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/broker/internal/heal/repair"
 	"github.com/quorate/quorate/broker/metrics"
+	"github.com/quorate/quorate/internal/observe/condition"
 )
 
 // openRepair comes last in New. Until then nothing could repair a record, so the states that load from the log must not wait for that.
@@ -26,3 +28,16 @@ func (b *Broker) repairRuntime(table map[string]string) {
 }
 
 func (b *Broker) repairMetrics() metrics.Repairs { return metrics.Repairs(b.repair.Stats()) }
+
+// formerStoreRuntime adds to GET_BROKER_RUNTIME_INFO where a store that was set aside is, while damaged messages lack a good copy.
+func (b *Broker) formerStoreRuntime(table map[string]string) {
+	if !b.conditions.Has(condition.NoGoodCopy) {
+		return
+	}
+	dirs, err := b.cfg.startup().SetAsideDirs()
+	if err != nil {
+		b.logger.Warn("cannot look for a store that was set aside", "error", err)
+	} else if len(dirs) > 0 {
+		table["setAsideDirs"] = strings.Join(dirs, ",")
+	}
+}

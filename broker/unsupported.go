@@ -12,7 +12,8 @@ import (
 
 // openStore opens the store, unless it holds RocketMQ state that this broker would ignore.
 func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
-	if err := b.cfg.resumeSettingAside(); err != nil {
+	start := b.cfg.startup()
+	if err := start.ResumeSettingAside(); err != nil {
 		return nil, err
 	}
 	files := b.cfg.survey(cfg)
@@ -24,7 +25,7 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.RepairHoles = b.cfg.repairsHoles()
+	cfg.RepairHoles = start.RepairsHoles()
 	s, err := store.Open(cfg, b.deps.Logger)
 	if err != nil {
 		return nil, err
@@ -32,11 +33,9 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	if first {
 		files.Mark()
 	}
-	if c := b.cfg; !c.Replication.Controller.Enabled && c.mends() && c.directory().Expected() { // before a master begins an epoch
-		if err := c.lostTail(s); err != nil {
-			s.Abandon()
-			return nil, errors.Join(err, s.Close())
-		}
+	if err := start.CheckStaticTail(s); err != nil {
+		s.Abandon()
+		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }

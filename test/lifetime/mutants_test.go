@@ -113,7 +113,7 @@ var sickMutants = map[string]struct {
 	"checksums of offsets": {"offsets", []edit{{"internal/storage/filesum/filesum.go", "return duplicate, damaged, nil", "return content, unprotected, err"}}},
 	"repair from a peer":   {"log-rot,queue", []edit{{"broker/repair.go", "Automatic: b.cfg.AutoRepair,", "Automatic: false,"}}},
 	"refill":               {"shared-disk", []edit{{"broker/refill.go", "Fetch: b.cfg.AutoRepair,", "Fetch: false,"}}},
-	"rejoin":               {"absence,log-tail", []edit{{"broker/rejoin.go", "return c.AutoRepair && controller.Enabled", "return false && controller.Enabled"}}},
+	"rejoin":               {"absence,log-tail", []edit{{"broker/member.go", "return c.AutoRepair && controller.Enabled", "return false && controller.Enabled"}}},
 }
 
 // ordinaryMutants make a defence against a rare fault act in an ordinary event. TestOrdinaryLife must catch each with one rule.

@@ -3,6 +3,7 @@
 // Before the store is open:
 //
 //   - unsupported refuses RocketMQ state that Quorate cannot serve, before any file changes.
+//   - startup diagnoses a store that is refused, and tries the remedies: copying tables, repairing records and a rejoin.
 //   - rejoin sets aside a store that cannot continue, so that the member copies the log again.
 //
 // While the broker runs:

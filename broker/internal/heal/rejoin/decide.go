@@ -32,8 +32,8 @@ type Cause struct {
 	Disputed bool
 }
 
-// Holdings is what is known about a store without opening it.
-type Holdings struct {
+// Contents is what is known about a store without opening it.
+type Contents struct {
 	ID       ha.BrokerID // 0: unknown
 	Identity logid.ID
 	Empty    bool           // it has neither an identity nor a record, so it fits any log
@@ -63,7 +63,7 @@ type Group struct {
 }
 
 // Decide returns nil if the broker at addr may set its store aside, and otherwise why not.
-func Decide(addr string, cause Cause, store Holdings, g Group) error {
+func Decide(addr string, cause Cause, store Contents, g Group) error {
 	own := func(m Member) bool { return m.Addr == addr || m.ID == store.ID && !cause.Borrowed && !m.Alive }
 	others := slices.DeleteFunc(slices.Clone(g.Members), own)
 	switch {
@@ -99,7 +99,7 @@ func Decide(addr string, cause Cause, store Holdings, g Group) error {
 }
 
 // Covered returns nil if a write quorum without the broker at addr has everything that the master has.
-func Covered(addr string, store Holdings, g Group) error {
+func Covered(addr string, store Contents, g Group) error {
 	others := slices.DeleteFunc(slices.Clone(g.Members), func(m Member) bool { return m.Addr == addr })
 	master, err := g.master(others)
 	if err != nil {
@@ -125,7 +125,7 @@ func (g Group) master(others []Member) (Member, error) {
 }
 
 // checkLineage refuses a store that is not an earlier state of the master's log.
-func checkLineage(store Holdings, epoch ha.MasterEpoch, master Member) error {
+func checkLineage(store Contents, epoch ha.MasterEpoch, master Member) error {
 	switch s := master.State; {
 	case s.Unfenced:
 		return fmt.Errorf("%w: the replica group runs without leases, so its SyncStateSet proves nothing", ErrManual)
@@ -140,7 +140,7 @@ func checkLineage(store Holdings, epoch ha.MasterEpoch, master Member) error {
 }
 
 // checkQuorum counts the members that have everything, and requires a write quorum of them, and no fewer than least.
-func checkQuorum(store Holdings, master Member, others []Member, least int) error {
+func checkQuorum(store Contents, master Member, others []Member, least int) error {
 	// A new master's confirmed offset may lag behind what its predecessor acknowledged, all of which precedes the new epoch.
 	acknowledged := master.State.Confirmed
 	if epochs := master.State.Epochs; len(epochs) > 0 {
@@ -170,7 +170,7 @@ func checkQuorum(store Holdings, master Member, others []Member, least int) erro
 
 // lack says why the member does not count as a copy, or returns "". Files that it has deleted count as expired, unless it reports that it
 // can fetch them.
-func (m Member) lack(store Holdings, acknowledged int64) string {
+func (m Member) lack(store Contents, acknowledged int64) string {
 	stored := m.State.Written
 	if m.State.SyncFlush {
 		stored = m.State.Durable

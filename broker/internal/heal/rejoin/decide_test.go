@@ -15,7 +15,7 @@ import (
 type situation struct {
 	Group
 	cause Cause
-	store Holdings
+	store Contents
 }
 
 func holder(id ha.BrokerID, addr string) Member {
@@ -75,7 +75,7 @@ func TestDecide(t *testing.T) {
 	} {
 		s := situation{
 			Group: Group{Master: 1, Epoch: 2, Members: []Member{holder(1, "a"), holder(2, "b"), {ID: 3, Addr: "c", Err: errSilent}}},
-			store: Holdings{ID: 3, Identity: "log", Epoch: 1, End: 1000},
+			store: Contents{ID: 3, Identity: "log", Epoch: 1, End: 1000},
 		}
 		c.change(&s)
 		require.ErrorIs(t, Decide("c", s.cause, s.store, s.Group), c.want, name)

@@ -16,7 +16,7 @@ import (
 )
 
 // Inspect reads the store and changes nothing. A damaged file leaves its part unknown.
-func (s Store) Inspect() (h Holdings, err error) {
+func (s Store) Inspect() (h Contents, err error) {
 	if h.Identity, err = logid.ReadID(s.FS, s.Root); err != nil {
 		return h, err
 	}

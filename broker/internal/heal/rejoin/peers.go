@@ -70,7 +70,7 @@ func (p Peers) QueryMembers(ctx context.Context, scope Scope) (Group, error) {
 // Reserve takes a new broker id if Decide allows the store to be set aside. The id is read before the members are queried and taken after that,
 // and the Controllers give it to one broker only. Of two members that decide at the same time, one therefore fails here, and next time sees
 // the other.
-func (p Peers) Reserve(ctx context.Context, cause Cause, store Holdings) (Plan, error) {
+func (p Peers) Reserve(ctx context.Context, cause Cause, store Contents) (Plan, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*askTimeout)
 	defer cancel()
 	id, err := p.nextID(ctx)

@@ -1,13 +1,16 @@
-package broker
+package startup
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
+	"github.com/quorate/quorate/broker/internal/heal/rejoin"
+	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 )
 
@@ -15,10 +18,11 @@ import (
 // master for its log, so they would otherwise truncate acknowledged records. It waits for no replica, because none may ever return.
 // Any member that has crashed also uses it to compare its last records, whose checksums were not written yet.
 type tailFetcher struct {
-	cfg  Config
-	deps Deps
+	cfg    Config
+	link   connector
+	logger *slog.Logger
 
-	scratch *Broker // nil until the members are asked
+	client  *remoting.Client // nil until the members are asked
 	sources []*peerlog.Source
 	leftOut error // why any member is not among them
 
@@ -26,32 +30,48 @@ type tailFetcher struct {
 	from, bytes int64
 }
 
+// connector is the part of a Builder that a tailFetcher uses.
+type connector interface{ Connect() (rejoin.Peers, error) }
+
+// storeConfig returns the configuration of a store that calls the fetcher during its recovery.
+func (t *tailFetcher) storeConfig(ctx context.Context) store.Config {
+	s := t.cfg.Store
+	if !t.cfg.usesPeers() {
+		return s
+	}
+	s.ProvenLog = func(from store.LogEnd) ([]byte, error) { return t.proven(ctx, from) }
+	if t.cfg.StaticMaster {
+		s.ContinueLog = func(end store.LogEnd) ([]byte, error) { return t.fetch(ctx, end) }
+	}
+	return s
+}
+
 // fetch implements store.Config.ContinueLog.
 func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, error) {
-	if t.scratch == nil {
-		if !end.Lost && !t.cfg.directory().Expected() {
+	if t.client == nil {
+		if !end.Lost && !t.cfg.Directory().Expected() {
 			return nil, nil
 		}
 		t.leftOut = t.findSources(ctx)
 	}
 	failed := t.leftOut
 	for i, s := range t.sources { // one that lacks this record may have later ones
-		units, err := s.Continuation(ctx, end.History, end.Offset)
+		records, err := s.Continuation(ctx, end.History, end.Offset)
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("broker %s: %w", s.Addr, err))
 		}
-		if len(units) == 0 {
+		if len(records) == 0 {
 			continue
 		}
 		t.sources[0], t.sources[i] = s, t.sources[0]
 		if t.bytes == 0 {
 			t.source, t.from = s.Addr, end.Offset
 		}
-		t.bytes += int64(len(units))
-		return units, nil
+		t.bytes += int64(len(records))
+		return records, nil
 	}
 	if failed != nil && ctx.Err() == nil {
-		t.deps.Logger.Info("not every member could be asked for records after the end of the CommitLog", "component", "repair", "offset", end.Offset, "error", failed)
+		t.logger.Info("not every member could be asked for records after the end of the CommitLog", "component", "repair", "offset", end.Offset, "error", failed)
 	}
 	return nil, context.Cause(ctx)
 }
@@ -62,12 +82,12 @@ const compareTimeout = 5 * time.Second
 
 // proven implements store.Config.ProvenLog. Records that no member vouches for stay as they are.
 func (t *tailFetcher) proven(ctx context.Context, from store.LogEnd) ([]byte, error) {
-	if t.scratch == nil {
-		if !t.cfg.Replication.Controller.Enabled && !t.cfg.directory().Expected() {
+	if t.client == nil {
+		if !t.cfg.Group.Controlled && !t.cfg.Directory().Expected() {
 			return nil, nil
 		}
 		search, cancel := ctx, func() {}
-		if t.cfg.Replication.Controller.Enabled { // the Controllers may be down; a static master needs its sources for its tail too
+		if t.cfg.Group.Controlled { // the Controllers may be down; a static master needs its sources for its tail too
 			search, cancel = context.WithTimeout(ctx, compareTimeout)
 		}
 		t.leftOut = t.findSources(search)
@@ -76,20 +96,29 @@ func (t *tailFetcher) proven(ctx context.Context, from store.LogEnd) ([]byte, er
 	failed := t.leftOut
 	for _, s := range t.sources {
 		read, cancel := context.WithTimeout(ctx, compareTimeout)
-		units, err := s.Proven(read, from.History, from.Offset)
-		if cancel(); len(units) > 0 {
-			return units, nil
+		records, err := s.Proven(read, from.History, from.Offset)
+		if cancel(); len(records) > 0 {
+			return records, nil
 		}
 		failed = errors.Join(failed, err)
 	}
 	if failed != nil && ctx.Err() == nil {
-		t.deps.Logger.Info("the last records of the CommitLog were not compared with another member's", "component", "repair", "offset", from.Offset, "error", failed)
+		t.logger.Info("the last records of the CommitLog were not compared with another member's", "component", "repair", "offset", from.Offset, "error", failed)
 	}
 	return nil, context.Cause(ctx)
 }
 
-// lostTail refuses a log that has zeros in place of its last records, which recovery does not read if the checkpoint covers them.
-func (c Config) lostTail(s *store.Store) error {
+// CheckStaticTail refuses the store of a static member if its log ends in zeros, so that the start repairs it from a peer. It must be
+// called before a master begins an epoch.
+func (c Config) CheckStaticTail(s *store.Store) error {
+	if c.Group.Controlled || !c.usesPeers() || !c.Directory().Expected() {
+		return nil
+	}
+	return c.checkTail(s)
+}
+
+// checkTail refuses a log that has zeros in place of its last records, which recovery does not read if the checkpoint covers them.
+func (c Config) checkTail(s *store.Store) error {
 	at := logid.LostTail(s)
 	if at < 0 {
 		return nil
@@ -108,12 +137,14 @@ func (e lostTailError) Unwrap() error { return e.error }
 
 // findSources returns why any member is left out.
 func (t *tailFetcher) findSources(ctx context.Context) (leftOut error) {
-	if t.scratch, leftOut = newScratch(t.cfg, t.deps); leftOut != nil {
-		return leftOut
+	peers, err := t.link.Connect()
+	if err != nil {
+		return err
 	}
-	members, leftOut := t.scratch.membersWithLogOf(ctx, t.cfg)
+	t.client = peers.Client
+	members, leftOut := t.cfg.membersWithLog(ctx, peers)
 	for _, m := range members {
-		s, err := peerlog.OpenSource(ctx, t.scratch.outgoing, m.Addr, m.State.LogIdentity, t.cfg.Store.CommitLogFileSize)
+		s, err := peerlog.OpenSource(ctx, t.client, m.Addr, m.State.LogIdentity, t.cfg.Store.CommitLogFileSize)
 		if err != nil {
 			leftOut = errors.Join(leftOut, fmt.Errorf("broker %s: %w", m.Addr, err))
 			continue
@@ -124,15 +155,15 @@ func (t *tailFetcher) findSources(ctx context.Context) (leftOut error) {
 }
 
 // report records what the opened store has received.
-func (t *tailFetcher) report(b *Broker) {
-	if t.bytes > 0 && b.store.Appended().Load() > t.from {
+func (t *tailFetcher) report(opened Parts) {
+	if t.bytes > 0 && opened.Store.Appended().Load() > t.from {
 		what := fmt.Sprintf("%d bytes of the CommitLog's tail, from offset %d on", t.bytes, t.from)
-		b.events.Add(logRepaired(t.deps.Logger, t.source, what, "missing or damaged after a crash"))
+		opened.Events.Add(logRepaired(t.logger, t.source, what, "missing or damaged after a crash"))
 	}
 }
 
 func (t *tailFetcher) close() {
-	if t.scratch != nil {
-		_ = t.scratch.Close() // its store is in memory
+	if t.client != nil {
+		_ = t.client.Close() // no request is in flight
 	}
 }
