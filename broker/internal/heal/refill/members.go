@@ -20,8 +20,8 @@ const (
 	silenceMax = 10 * time.Minute
 	// firstResponseMax is how long they wait for a member that has not said what it has. It covers members that start together.
 	firstResponseMax = 10 * time.Second
-	// surveyTimeout bounds a request for the bounds of a member's log.
-	surveyTimeout = 2 * time.Second
+	// queryTimeout bounds a request for the bounds of a member's log.
+	queryTimeout = 2 * time.Second
 
 	// fileName, in config/, lists the members that had missing messages. A restart must wait for them even if no NameServer lists them.
 	fileName = "refill.json"
@@ -71,14 +71,14 @@ func (m *members) undecided() bool {
 
 func (m *members) forget() { m.byAddr = nil }
 
-// survey asks the members at addrs for the file that ends at begin, and forgets all others. It reports whether one has been silent for
+// query asks the members at addrs for the file that ends at begin, and forgets all others. It reports whether one has been silent for
 // less than silenceMax.
-func (m *members) survey(ctx context.Context, peers Peers, addrs []string, incomplete bool, begin int64) (awaitsResponse bool) {
+func (m *members) query(ctx context.Context, peers Peers, addrs []string, incomplete bool, begin int64) (awaitsResponse bool) {
 	slices.Sort(addrs)
 	if addrs = slices.Compact(addrs); incomplete {
 		addrs = append(addrs, unlisted)
 	}
-	limited, cancel := context.WithTimeout(ctx, surveyTimeout)
+	limited, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	begins, responded := make([]int64, len(addrs)), make([]bool, len(addrs))
 	var wg sync.WaitGroup

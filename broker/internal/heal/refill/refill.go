@@ -28,8 +28,8 @@ import (
 const (
 	// pollPeriod is how often the start of the log is checked, which costs no I/O.
 	pollPeriod = time.Second
-	// surveyPeriod is how often members that have all responded are asked again, while unexpired messages are missing.
-	surveyPeriod = 5 * time.Second
+	// queryPeriod is how often members that have all responded are asked again, while unexpired messages are missing.
+	queryPeriod = 5 * time.Second
 	// retryMax bounds the pause after a failed fetch. It doubles from pollPeriod, because each attempt may transfer a whole file.
 	// Consumers stop waiting once the pause has reached it, which takes ten failures in a row and about nine minutes.
 	retryMax = 5 * time.Minute
@@ -62,12 +62,12 @@ type Keeper struct {
 	deps    Deps
 	members members
 
-	alone      bool  // the broker is the only member of its replica group
-	surveyed   int64 // the start of the log at the last survey
-	nextSurvey time.Time
-	nextFetch  time.Time
-	backoff    time.Duration
-	obstacle   error // why the last fetch failed
+	alone     bool  // the broker is the only member of its replica group
+	queried   int64 // the start of the log at the last query
+	nextQuery time.Time
+	nextFetch time.Time
+	backoff   time.Duration
+	obstacle  error // why the last fetch failed
 
 	awaited atomic.Pointer[string]
 }
@@ -92,7 +92,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		"the state of the CommitLog's refill is saved again")
 	fetches := ratelog.Absence(k.deps.Logger, "cannot fetch a CommitLog file that this broker lacks; retrying", "CommitLog files are fetched again")
 	for ; ctx.Err() == nil; lifecycle.Poll(ctx, pollPeriod) {
-		k.survey(ctx)
+		k.query(ctx)
 		k.report()
 		k.fetch(ctx, fetches)
 		if ctx.Err() != nil {
@@ -105,16 +105,16 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil //nolint:nilerr // a stop is no failure
 }
 
-// survey asks the other members for the file that precedes the log, while that file is unexpired. It does so without room too, so that
+// query asks the other members for the file that precedes the log, while that file is unexpired. It does so without room too, so that
 // the holders are known if they are silent by the time there is room.
-func (k *Keeper) survey(ctx context.Context) {
+func (k *Keeper) query(ctx context.Context) {
 	begin, lacks := k.deps.Store.LacksUnexpired()
-	if lacks && begin == k.surveyed && time.Now().Before(k.nextSurvey) {
+	if lacks && begin == k.queried && time.Now().Before(k.nextQuery) {
 		return
 	}
 	if !lacks {
 		k.members.forget()
-		if k.surveyed = 0; !k.deps.Static {
+		if k.queried = 0; !k.deps.Static {
 			return
 		}
 	}
@@ -125,9 +125,9 @@ func (k *Keeper) survey(ctx context.Context) {
 	if k.alone = len(addrs) == 0 && err == nil && k.deps.Static; !lacks {
 		return
 	}
-	awaitsResponse := k.members.survey(ctx, k.deps.Peers, addrs, err != nil, begin)
-	if k.surveyed = begin; !awaitsResponse {
-		k.nextSurvey = time.Now().Add(surveyPeriod)
+	awaitsResponse := k.members.query(ctx, k.deps.Peers, addrs, err != nil, begin)
+	if k.queried = begin; !awaitsResponse {
+		k.nextQuery = time.Now().Add(queryPeriod)
 	}
 }
 
@@ -144,7 +144,7 @@ func (k *Keeper) report() {
 	switch {
 	case !fits || !k.deps.Fetch || k.alone || k.backoff >= retryMax:
 		log.AwaitRefill(math.MaxInt64)
-	case len(holders) > 0 || begin != k.surveyed || k.members.undecided():
+	case len(holders) > 0 || begin != k.queried || k.members.undecided():
 		log.AwaitRefill(0)
 		silent = slices.DeleteFunc(slices.Clone(holders), func(addr string) bool { return !k.members.silent(addr) })
 	default:
