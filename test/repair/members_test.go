@@ -2,6 +2,7 @@ package repair
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -74,7 +75,10 @@ func TestARestartedMasterRemembersItsReplica(t *testing.T) {
 func TestAnUnreadableListOfMembersIsReportedAndCopied(t *testing.T) {
 	runStatic(t, 3, cluster.Keys{"totalReplicas": "2", "inSyncReplicas": "1"}, func(g *group) {
 		g.fill()
-		cluster.Wait(g, func() bool { return strings.Contains(g.Runtime(1)["staticMembers"], g.Addr(2)) })
+		cluster.Wait(g, func() bool { // a partial list is not copied
+			saved, err := vfs.ReadFile(g.disk(1), path.Join(g.Nodes[1].Dir, "config/members.json"))
+			return err == nil && strings.Contains(string(saved), g.Addr(2)) && !strings.Contains(string(saved), "partial")
+		})
 		for id := 2; id >= 0; id-- {
 			g.Stop(id)
 		}
