@@ -63,7 +63,7 @@ func (o opener[B]) diagnoseMissing() diagnosis {
 	}
 	err := fmt.Errorf("the file and its .bak are missing or unusable for %s; if no member can provide the tables, restore the files "+
 		"from a current backup and restart. Without a backup, follow the steps for enableAutoRepair=false in "+
-		"docs/development/formats/config.md#missing-or-unusable-files", strings.Join(names, ", "))
+		"docs/reference/lost-metadata.md", strings.Join(names, ", "))
 	return diagnosis{missingTables, rejoin.Cause{Err: err}, tables}
 }
 
