@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // Times of coming online.
@@ -75,9 +77,7 @@ func (b *Broker) takeBack(ctx context.Context) {
 			}
 			return
 		}
-		select {
-		case <-time.After(onlinePause):
-		case <-ctx.Done():
+		if !lifecycle.Sleep(ctx, onlinePause) {
 			b.logger.Warn("broker is coming online without a replica's offsets; some messages may be delivered twice", "error", failed)
 			return
 		}

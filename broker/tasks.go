@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/lifecycle"
 )
 
 // The pause before a failed role task restarts doubles between these bounds.
@@ -47,9 +49,7 @@ func runTasks(ctx context.Context, logger *slog.Logger, tasks []roleTask) error 
 					return
 				}
 				logger.Error("background task failed and will be restarted", "task", task.name, "retry_in", backoff, "error", err)
-				select {
-				case <-time.After(backoff):
-				case <-ctx.Done():
+				if !lifecycle.Sleep(ctx, backoff) {
 					return
 				}
 			}
