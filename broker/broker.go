@@ -7,6 +7,8 @@
 //     and the background tasks of each role (tasks.go, acting.go).
 //   - Member, which replaces a Broker whose store must be repaired.
 //
+// A background task of a role that fails is logged and restarted, after a pause that grows from 0.1 to 10 s.
+//
 // New behaviour belongs in a package below internal, with only its wiring here.
 package broker
 
