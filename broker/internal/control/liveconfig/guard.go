@@ -28,7 +28,7 @@ var (
 func checkMove(ctx context.Context, t *tier.Tier, from, next View) error {
 	if t.HasArchive() && from.Tier.On() && !from.samePlace(next) {
 		return errors.New("the replica group has an archive at its present bucket, and consumers would lose those messages; " +
-			"to move it, see docs/operations/backup.md")
+			"to move it, see docs/reference/backup.md")
 	}
 	return t.CheckBucket(ctx, next.Tier)
 }
