@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -211,5 +212,11 @@ func TestALoneSyncMasterWaitsForMetadataFromAReplica(t *testing.T) {
 			return strings.Contains(fmt.Sprint(condition.FromRuntime(g.Runtime(0))), "no other member")
 		})
 		require.Equal(g, []condition.Kind{condition.MetadataDamaged}, g.conditions(0))
+		wait.For(g, func() error {
+			if log := g.Nodes[0].Log(); !strings.Contains(log, "brokerRole=ASYNC_MASTER") {
+				return fmt.Errorf("the log does not name the remedy: %s", log)
+			}
+			return nil
+		})
 	})
 }

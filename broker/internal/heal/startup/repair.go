@@ -77,7 +77,9 @@ type repairer struct {
 	refusal    diagnosis    // sound if the broker is on the real store
 	began      time.Time
 
-	paused   bool             // findTables has let its first round pass
+	// firstReason is what findTables reports in its first round, which makes no request. The log shows only that reason at once.
+	firstReason error
+
 	contents *rejoin.Contents // nil until the store is inspected; one that cannot be used does not grow
 	records  recordRepairs
 

@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,14 +63,15 @@ func (r *repairer) mayEverCopy(ctx context.Context) error {
 	if controlled := r.cfg.Group.Controlled; controlled && errors.Is(err, rejoin.ErrAlone) || !controlled && !r.cfg.Directory().Expected() {
 		return err
 	}
+	r.firstReason = cmp.Or(err, errors.New("it is about to be copied from another member"))
 	return nil
 }
 
 // findTables is the remedy that finds a member to copy the tables from. It is also done, without a source, when the broker gives up on them.
 func (r *repairer) findTables(ctx context.Context, d diagnosis) (verdict, error) {
-	if !r.paused { // a copy that failed leads back here, and must not be repeated at once
-		r.paused = true
-		return notYet, errors.New("it is about to be copied from another member")
+	if reason := r.firstReason; reason != nil { // a copy that failed leads back here, and must not be repeated at once
+		r.firstReason = nil
+		return notYet, r.withRemedy(reason)
 	}
 	source, err := r.tableSource(ctx)
 	switch {
@@ -78,9 +80,18 @@ func (r *repairer) findTables(ctx context.Context, d diagnosis) (verdict, error)
 	case r.givesUp(d, err):
 		r.Logger.Error("no member has provided the missing metadata; starting without it", "files", filesOf(d.tables))
 	default:
-		return notYet, err
+		return notYet, r.withRemedy(err)
 	}
 	return done, nil
+}
+
+// withRemedy adds to the reason for a wait what to do with a static master whose keys imply a replica that it does not have.
+func (r *repairer) withRemedy(reason error) error {
+	if !r.cfg.StaticMaster || !errors.Is(reason, rejoin.ErrAlone) {
+		return reason
+	}
+	return fmt.Errorf("%w. Start a replica. If this broker has none, first restart it with brokerRole=ASYNC_MASTER, totalReplicas=1 "+
+		"and inSyncReplicas=1", reason)
 }
 
 // tableSource returns the address of the member to copy the tables from, or why there is none.
