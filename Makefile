@@ -83,7 +83,7 @@ race-core race-core-build: RACE_PACKAGES = ./store/... ./replication ./remoting 
 
 # All packages that own goroutines, and the rig's cluster scenarios.
 race race-build: RACE_PACKAGES = ./broker/... ./store/... ./test/cluster ./replication ./controller ./controller/consensus ./remoting ./proxy/... \
-	./namesrv ./client ./admin ./bench ./console/... ./internal/observe/exporter ./internal/storage/journal ./internal/lifecycle ./internal/cluster/nameservers \
+	./namesrv ./client ./admin ./bench ./console/... ./internal/exporter ./internal/storage/journal ./internal/lifecycle ./internal/nameservers \
 	./internal/watermark ./internal/testkit/synctest
 
 # Also the wiring, the commands and the system tests. The simulators are one goroutine, and rules and formats start none.

@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

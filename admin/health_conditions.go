@@ -3,7 +3,7 @@ package admin
 import (
 	"slices"
 
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 // severity sorts a broker's conditions into the three lists of a health report.

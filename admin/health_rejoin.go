@@ -3,7 +3,7 @@ package admin
 import (
 	"slices"
 
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 // awaitsRepair reports whether the member stays out of its replica group until it can repair its store. Its condition says why, and

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 )
 
 // scrubOverdue is twice the longest interval between two scrubs. deploy/monitoring/alerts.yaml has the same value.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/operation"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"github.com/quorate/quorate/internal/wire/filter/sql92"
+	"github.com/quorate/quorate/internal/filter/sql92"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

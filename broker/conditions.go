@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/heal/health"
 	"github.com/quorate/quorate/broker/internal/heal/repair"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 )
 

@@ -28,8 +28,8 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/transaction"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/exporter"
 	system "github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/observe/exporter"
 	"github.com/quorate/quorate/store"
 )
 

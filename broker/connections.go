@@ -3,7 +3,7 @@ package broker
 import (
 	"fmt"
 
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/sys/memlimit"
 )
 

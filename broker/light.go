@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue"
 )
 
 // openLight precedes openPop.

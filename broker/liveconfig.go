@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/authority"
 	"github.com/quorate/quorate/broker/internal/control/liveconfig"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 )

@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/broker/metrics"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/observe/certexpiry"
-	"github.com/quorate/quorate/internal/observe/exporter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 // openPeers lets this broker and the other members of its replica group read each other's CommitLogs, and fetch missing files.

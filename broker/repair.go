@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/heal/repair"
 	"github.com/quorate/quorate/broker/metrics"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 // openRepair comes last in New. Until then nothing could repair a record, so the states that load from the log must not wait for that.

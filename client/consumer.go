@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

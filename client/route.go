@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/quorate/quorate/controller/consensus"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/conf/javakeys"
-	"github.com/quorate/quorate/internal/handlers/openports"
-	"github.com/quorate/quorate/internal/observe/exporter"
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 )

@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/controller/consensus"
 	"github.com/quorate/quorate/controller/replicas"
-	"github.com/quorate/quorate/internal/observe/exporter"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

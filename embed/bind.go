@@ -12,10 +12,10 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/controller"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/conf/javakeys"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/proxy"
 	"github.com/quorate/quorate/remoting"

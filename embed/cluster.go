@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

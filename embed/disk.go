@@ -3,7 +3,7 @@ package embed
 import (
 	"maps"
 
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

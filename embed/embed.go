@@ -20,10 +20,10 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/handlers/openports"
+	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/sys/descriptors"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/sys/sandbox"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/namesrv"

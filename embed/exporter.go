@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/handlers/openports"
-	"github.com/quorate/quorate/internal/observe/exporter"
+	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/remoting"
 )
 

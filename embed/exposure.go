@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"net"
 
-	"github.com/quorate/quorate/internal/handlers/openports"
 	"github.com/quorate/quorate/internal/observe/certexpiry"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy"
 	"github.com/quorate/quorate/remoting"

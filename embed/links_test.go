@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/controller"
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

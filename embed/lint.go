@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/conf/javakeys"
 	"github.com/quorate/quorate/internal/conf/preflight"
-	"github.com/quorate/quorate/internal/observe/exporter"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/namesrv"
 	"github.com/quorate/quorate/remoting"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/namesrv/route"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/conf/javakeys"
-	"github.com/quorate/quorate/internal/handlers/openports"
-	"github.com/quorate/quorate/internal/observe/exporter"
-	"github.com/quorate/quorate/internal/sys/descriptors"
+	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 )

@@ -10,10 +10,10 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/handlers/diagnostics"
 	"github.com/quorate/quorate/internal/handlers/keyroute"
-	"github.com/quorate/quorate/internal/observe/exporter"
 	"github.com/quorate/quorate/namesrv/route"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/cluster/addresses"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/nameservers"
-	"github.com/quorate/quorate/internal/handlers/openports"
-	"github.com/quorate/quorate/internal/observe/exporter"
-	"github.com/quorate/quorate/internal/sys/descriptors"
+	"github.com/quorate/quorate/internal/descriptors"
+	"github.com/quorate/quorate/internal/exporter"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/openports"
 	"github.com/quorate/quorate/remoting"
 )
 

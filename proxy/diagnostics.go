@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/handlers/diagnostics"
-	"github.com/quorate/quorate/internal/observe/exporter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

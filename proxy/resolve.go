@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/proxy/internal/forward"
 	"github.com/quorate/quorate/proxy/internal/routes"

@@ -18,8 +18,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/sys/memlimit"
 	"github.com/quorate/quorate/protocol"

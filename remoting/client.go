@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/sys/socket"
 	"github.com/quorate/quorate/protocol"
 )

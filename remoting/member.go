@@ -10,7 +10,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 )
 
 // Member reports whether the peer proved the cluster's credentials and sends its own requests.

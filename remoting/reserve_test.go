@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/sys/descriptors"
+	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

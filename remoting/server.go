@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/sys/descriptors"
+	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/sys/memlimit"
 )
 

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 )
 
 // TLSMode says how a port treats TLS (RocketMQ TlsSystemConfig). A nil mode is disabled: a handshake is refused.

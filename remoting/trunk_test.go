@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/testkit/trunktest"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 )
 

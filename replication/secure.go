@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 )
 
 const reportBufferBytes = 4096

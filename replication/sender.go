@@ -18,7 +18,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/sys/socket"
 	"github.com/quorate/quorate/internal/watermark"
 )

@@ -16,10 +16,10 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/ratelog"
-	"github.com/quorate/quorate/internal/security/clusterauth"
-	"github.com/quorate/quorate/internal/sys/descriptors"
 	"github.com/quorate/quorate/internal/sys/socket"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
-	"github.com/quorate/quorate/internal/storage/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 	"github.com/quorate/quorate/store/consumequeue"

@@ -1,6 +1,6 @@
 package store
 
-import "github.com/quorate/quorate/internal/storage/synctime"
+import "github.com/quorate/quorate/internal/synctime"
 
 // The margin of DiskPressure.Near is a percentage point and two CommitLog files, up to nearPercentMax. Forced deletion stops within
 // one file of the limit, so a disk that it keeps in check stays inside the margin.

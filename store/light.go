@@ -9,9 +9,9 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
-	"github.com/quorate/quorate/internal/storage/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"

@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"

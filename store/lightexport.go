@@ -10,8 +10,8 @@ import (
 	"path"
 
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
-	"github.com/quorate/quorate/internal/storage/lightqueue/lmqoffsets"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue/lmqoffsets"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/consumequeue"

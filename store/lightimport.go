@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/consumequeue"
 )

@@ -9,7 +9,7 @@ import (
 	"log/slog"
 	"path"
 
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"

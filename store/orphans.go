@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 )

@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 )

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quorate/quorate/internal/storage/lightqueue"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/logsum"
 )
 
 // readFailureShown is how long a failed read is reported. A later success does not end it, because that read may have been

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/sys/descriptors"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/testkit/testseed"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"

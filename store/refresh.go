@@ -6,8 +6,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 	"github.com/quorate/quorate/store/index"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/quorate/quorate/internal/storage/lightqueue"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/consumequeue"
 )

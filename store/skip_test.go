@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"

@@ -22,10 +22,10 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/lightqueue"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/commitlog"
 )

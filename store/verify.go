@@ -8,9 +8,9 @@ import (
 	"path"
 	"slices"
 
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/storage/lightqueue/sorted"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/checkpoint"
 	"github.com/quorate/quorate/store/consumequeue"

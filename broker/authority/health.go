@@ -7,7 +7,7 @@ import (
 
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 // isolatedAfter is how long the Controllers must hear the other members while this master does not, before it takes the blame.

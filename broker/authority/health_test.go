@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 func TestEveryConditionThatHandsOverHasASeverity(t *testing.T) {

@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 
-	"github.com/quorate/quorate/internal/wire/filter"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -20,9 +20,9 @@ import (
 	"github.com/quorate/quorate/broker/group"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/cluster/membership"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/sys/memlimit"
-	"github.com/quorate/quorate/internal/wire/filter"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/control/tombstone"
 	"github.com/quorate/quorate/broker/write"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

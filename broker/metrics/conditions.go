@@ -1,8 +1,8 @@
 package metrics
 
 import (
-	"github.com/quorate/quorate/internal/observe/condition"
-	"github.com/quorate/quorate/internal/observe/exporter"
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/exporter"
 )
 
 // conditions exports every kind, so that a dashboard can tell a healthy broker from one that does not report.

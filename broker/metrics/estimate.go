@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/quorate/quorate/broker/client"
-	"github.com/quorate/quorate/internal/wire/filter"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )

@@ -1,7 +1,7 @@
 package metrics
 
 import (
-	"github.com/quorate/quorate/internal/observe/exporter"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/broker/meter"
-	"github.com/quorate/quorate/internal/observe/exporter"
+	"github.com/quorate/quorate/internal/exporter"
 )
 
 // replication shows what RocketMQ has no names for: who has what, and what acknowledgements were made of.

@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/quorate/quorate/internal/observe/exporter"
+import "github.com/quorate/quorate/internal/exporter"
 
 // Retention is the state of a broker's retention.
 type Retention struct {

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/testkit/memlog"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/observe/exporter"
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/replication"
 	"github.com/quorate/quorate/store"

@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/quorate/quorate/internal/observe/exporter"
+import "github.com/quorate/quorate/internal/exporter"
 
 func (c *Collector) tier(p *page) {
 	if c.from.Tier == nil {

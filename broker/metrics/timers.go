@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/quorate/quorate/broker/internal/deliver/timer"
-	"github.com/quorate/quorate/internal/observe/exporter"
+	"github.com/quorate/quorate/internal/exporter"
 )
 
 func (c *Collector) timers(p *page) {

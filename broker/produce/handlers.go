@@ -28,7 +28,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/quorate/quorate/broker/internal/deliver/logical"
-	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/backup/archive"
-	"github.com/quorate/quorate/internal/wire/filter"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/deliver/logical"
 	"github.com/quorate/quorate/broker/internal/heal/rewind"
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"

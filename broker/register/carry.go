@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 )

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"

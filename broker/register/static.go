@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/static"
 )
 
 // summaries returns what routes carry of the static topics among topics.

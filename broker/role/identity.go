@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

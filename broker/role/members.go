@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 )

@@ -1,8 +1,8 @@
 package topic
 
 import (
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
 )
 
 // liteExpiryMax is 30 days, in minutes.

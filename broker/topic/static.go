@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store/checkpoint"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/internal/testkit/memlog"
-	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/static"
 )
 
 const javaMapping = `{"bname":"b","currIdMap":{},"dirty":false,"epoch":7,"hostedQueues":{1:[{"bname":"b","endOffset":-1,"gen":0,` +

@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/control/tombstone"
 	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/broker/internal/state/paging"
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"
 )

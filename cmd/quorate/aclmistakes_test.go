@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 )
 
 // startSecuredBy starts a broker with settings, and a NameServer with the same cluster key. Commands run as root.

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/clitest"
 	"github.com/quorate/quorate/embed"
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/test/cluster"
 )
 

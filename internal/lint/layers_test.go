@@ -22,7 +22,7 @@ const (
 )
 
 // pure packages decide; they never touch the outside world.
-var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/wire/filter/sql92", "internal/names", "internal/wire/request", "internal/cluster/zones"}
+var pure = []string{"ha", "controller/lead", "controller/replicas", "namesrv/route", "internal/filter/sql92", "internal/names", "internal/wire/request", "internal/cluster/zones"}
 
 var pureMayImport = []string{
 	"bytes", "cmp", "encoding/binary", "errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "slices", "sort", "strconv", "strings", "time", "unicode", "unicode/utf8",

@@ -3,8 +3,8 @@ package commitlog
 import (
 	"bytes"
 
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 )
 

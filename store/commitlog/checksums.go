@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/quorate/quorate/internal/storage/damage"
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/damage"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 )
 

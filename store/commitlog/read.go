@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"
 )

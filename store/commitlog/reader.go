@@ -3,7 +3,7 @@ package commitlog
 import (
 	"errors"
 
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 )
 
 // readerBytesKept is the largest buffer that a Reader keeps once it has passed the record that needed it.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/segment"
 )

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"fmt"
 
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/message"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/internal/sys/descriptors"
+	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/segment"
 )

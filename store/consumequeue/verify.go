@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/internal/sys/descriptors"
+	"github.com/quorate/quorate/internal/descriptors"
 )
 
 var (

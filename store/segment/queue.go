@@ -17,7 +17,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/internal/storage/synctime"
+	"github.com/quorate/quorate/internal/synctime"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/internal/vfs"
 )

@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/operation"
-	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -72,7 +72,7 @@ var mirrorMutants = map[string]edit{
 }
 
 const (
-	lightScanFile = "internal/storage/lightqueue/scan.go"
+	lightScanFile = "internal/lightqueue/scan.go"
 	catalogFile   = "broker/internal/backup/tier/catalog.go"
 	sweepFile     = "broker/internal/backup/tier/sweep.go"
 )
@@ -109,7 +109,7 @@ var sickMutants = map[string]struct {
 	edits  []edit
 }{
 	"hand-over":            {"cut-replicas,slow-disk", []edit{{"controller/lead/relief.go", "if h.better(g, now, 0) == 0 {", "if h.better(g, now, 0) >= 0 {"}}},
-	"checksums of records": {"log-bit,log-rot", []edit{{"internal/storage/logsum/table.go", "if p, i := &c.page, c.index+1;", "if offset >= 0 { return 0, true } else if p, i := &c.page, c.index+1;"}}},
+	"checksums of records": {"log-bit,log-rot", []edit{{"internal/logsum/table.go", "if p, i := &c.page, c.index+1;", "if offset >= 0 { return 0, true } else if p, i := &c.page, c.index+1;"}}},
 	"checksums of offsets": {"offsets", []edit{{"internal/storage/filesum/filesum.go", "return duplicate, damaged, nil", "return content, unprotected, err"}}},
 	"repair from a peer":   {"log-rot,queue", []edit{{"broker/repair.go", "Automatic: b.cfg.AutoRepair,", "Automatic: false,"}}},
 	"refill":               {"shared-disk", []edit{{"broker/refill.go", "Fetch: b.cfg.AutoRepair,", "Fetch: false,"}}},

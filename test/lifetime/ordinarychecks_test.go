@@ -12,7 +12,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )

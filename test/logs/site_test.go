@@ -17,7 +17,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/test/cluster"

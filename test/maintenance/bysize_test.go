@@ -12,8 +12,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/testkit/poptest"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/javaopt"
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console/internal/cache"
-	"github.com/quorate/quorate/internal/wire/filter"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

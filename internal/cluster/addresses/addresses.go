@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

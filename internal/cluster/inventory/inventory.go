@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/addresses"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/cluster/inventory"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -8,10 +8,10 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/internal/security/acl/credfile"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/quorate/quorate/internal/exporter"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/exporter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -4,8 +4,8 @@ package keyroute
 import (
 	"context"
 
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/bucket"
 )
 
 // ReadDirectory fetches the file's directory with one request.

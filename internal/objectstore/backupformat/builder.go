@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store/index"
 )

@@ -15,7 +15,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/bucket"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/bucket"
 )
 
 // The directories of a replica group's prefix.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/message"
 )
 

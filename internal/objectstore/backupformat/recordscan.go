@@ -3,7 +3,7 @@ package backupformat
 import (
 	"bytes"
 
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/message"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"

@@ -10,8 +10,8 @@ import (
 	"path"
 	"slices"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

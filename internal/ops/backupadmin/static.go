@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/admin"
-	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

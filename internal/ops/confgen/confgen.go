@@ -17,9 +17,9 @@ import (
 	"text/template"
 	"time"
 
+	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 
 //go:embed templates

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/security/clusterauth"
+	"github.com/quorate/quorate/internal/clusterauth"
 )
 
 // ErrDir reports a directory whose files do not describe one cluster.

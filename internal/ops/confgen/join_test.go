@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/security/acl/credfile"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 
 const testVIP = "192.0.2.100"

@@ -5,8 +5,8 @@ import (
 	"path"
 	"strings"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
 )
 
 const tierComment = "\n# Backup and archive. Keep these keys equal on all brokers of a replica group.\n"

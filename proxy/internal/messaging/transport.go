@@ -22,7 +22,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"github.com/quorate/quorate/internal/sys/descriptors"
+	"github.com/quorate/quorate/internal/descriptors"
 	"github.com/quorate/quorate/internal/wire/proxyheader"
 	"github.com/quorate/quorate/remoting"
 )

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 )

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 

@@ -14,10 +14,10 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/store/checkpoint"
 )
 

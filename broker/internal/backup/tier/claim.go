@@ -11,9 +11,9 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -3,7 +3,7 @@ package tier
 import (
 	"time"
 
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/bucket"
 )
 
 // Config has the keys that need a restart.

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
 )
 
 // An ordinary deletion round first stores manifests without the objects that it deletes. A full bucket refuses those, so there deletion

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
 )
 
 // deleteExpired is one deletion round.

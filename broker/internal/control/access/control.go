@@ -18,11 +18,11 @@ import (
 	"github.com/quorate/quorate/broker/internal/backup/archive"
 	"github.com/quorate/quorate/broker/internal/control/users"
 	"github.com/quorate/quorate/broker/internal/state/replicagroup"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/security/acl/audit"
 	"github.com/quorate/quorate/internal/security/acl/plain"
 	"github.com/quorate/quorate/internal/security/acl/signature"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/remoting"
 )
 

@@ -5,8 +5,8 @@ import (
 	"path"
 
 	"github.com/quorate/quorate/broker/internal/control/users"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/security/acl"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

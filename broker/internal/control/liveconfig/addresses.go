@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/cluster/addresses"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

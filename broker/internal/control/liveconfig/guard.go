@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/backup/tier"
 	"github.com/quorate/quorate/broker/internal/control/sendgate"
 	"github.com/quorate/quorate/broker/write"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/replication"
 )

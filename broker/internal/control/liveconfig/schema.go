@@ -7,10 +7,10 @@ import (
 
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/internal/backup/tier"
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/conf"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/vfs"
 )
 

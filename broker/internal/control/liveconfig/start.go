@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/cluster/inventory"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/remoting"
 )
 

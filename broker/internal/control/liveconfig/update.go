@@ -13,10 +13,10 @@ import (
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/cluster/addresses"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/conf/javakeys"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -31,9 +31,9 @@ import (
 	"github.com/quorate/quorate/broker/register"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/transaction"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/broker/client"
-	"github.com/quorate/quorate/internal/wire/filter"
+	"github.com/quorate/quorate/internal/filter"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/internal/state/staged"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

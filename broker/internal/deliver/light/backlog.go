@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/group"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/store/consumequeue"
 )
 

@@ -1,4 +1,4 @@
-// Package light serves LMQs and lite topics. Their state is in the store's index (internal/storage/lightqueue), which the master changes by
+// Package light serves LMQs and lite topics. Their state is in the store's index (internal/lightqueue), which the master changes by
 // appending records. In memory it keeps only who subscribes to what, and where a pop should look. See docs/development/adr/0036-lite-topics.md.
 //
 // One goroutine tidies consumer offsets. On the master, others handle commits and lapses, expiry and copying, and each long poll has one. A
@@ -25,7 +25,7 @@ import (
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"

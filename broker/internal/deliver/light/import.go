@@ -8,7 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/storage/lightqueue/lmqoffsets"
+	"github.com/quorate/quorate/internal/lightqueue/lmqoffsets"
 	"github.com/quorate/quorate/store"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/replication"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
 )
 
 const (

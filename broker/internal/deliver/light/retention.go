@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/broker/internal/heal/rewind"
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/lifecycle"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/observe/ratelog"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/store"
 )

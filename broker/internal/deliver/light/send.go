@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/topic"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/state/staged"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/message"
 )
 

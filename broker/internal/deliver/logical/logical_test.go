@@ -9,8 +9,8 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/cluster/static"
 	"github.com/quorate/quorate/internal/fastjson"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/protocol"

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/nameservers"
-	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/nameservers"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

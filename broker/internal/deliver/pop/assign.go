@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

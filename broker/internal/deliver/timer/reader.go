@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/topic"
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/state/replicagroup"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/names"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store/consumequeue"

@@ -15,8 +15,8 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/condition"
 )
 
 const (

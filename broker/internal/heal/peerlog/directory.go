@@ -10,7 +10,7 @@ import (
 	"path"
 	"time"
 
-	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/protocol"

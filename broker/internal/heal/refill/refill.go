@@ -18,8 +18,8 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/observe/ratelog"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/store"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/protocol"
 )
 

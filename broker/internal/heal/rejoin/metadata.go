@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/heal/logid"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/vfs"
 )

@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/broker/authority"
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

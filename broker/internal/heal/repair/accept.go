@@ -9,8 +9,8 @@ import (
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/state/paging"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )

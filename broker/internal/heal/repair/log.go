@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )

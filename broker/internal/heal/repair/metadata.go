@@ -7,7 +7,7 @@ import (
 	"path"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/storage/filesum"
 	"github.com/quorate/quorate/internal/storage/storefiles"
 	"github.com/quorate/quorate/internal/vfs"

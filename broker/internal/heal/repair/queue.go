@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/quorate/quorate/internal/storage/damage"
+	"github.com/quorate/quorate/internal/damage"
 )
 
 var errRebuilding = errors.New("it is being rebuilt from the CommitLog")

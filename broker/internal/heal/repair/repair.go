@@ -19,9 +19,9 @@ import (
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
+	"github.com/quorate/quorate/internal/condition"
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/condition"
-	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/store"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/observe/ratelog"
-	"github.com/quorate/quorate/internal/storage/damage"
 )
 
 // DefaultScrubRate covers a terabyte in under four days, which leaves room for ConsumeQueues and restarts within a week.

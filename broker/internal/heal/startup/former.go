@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/observe/condition"
 )
 
 // formerStore is what is left to do after a store was set aside.

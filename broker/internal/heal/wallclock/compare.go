@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/observe/condition"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 const (

@@ -3,7 +3,7 @@ package logread
 import (
 	"errors"
 
-	"github.com/quorate/quorate/internal/storage/logsum"
+	"github.com/quorate/quorate/internal/logsum"
 	"github.com/quorate/quorate/store"
 )
 

@@ -3,7 +3,7 @@ package lookup
 import (
 	"errors"
 
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/protocol"
 )
 

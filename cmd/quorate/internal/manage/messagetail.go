@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
+	"github.com/quorate/quorate/internal/filter/sql92"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/wire/filter/sql92"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/cluster/operation"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/ops/contexts"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/ops/contexts"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 
 func TestRollKeepsNamesFromTheShell(t *testing.T) {

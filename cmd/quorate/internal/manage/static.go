@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/cluster/static"
+	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
-	"github.com/quorate/quorate/internal/storage/lightqueue"
+	"github.com/quorate/quorate/internal/lightqueue"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"

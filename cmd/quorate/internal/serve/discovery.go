@@ -2,8 +2,8 @@ package serve
 
 import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/conf"
+	"github.com/quorate/quorate/internal/nameservers"
 )
 
 // defaultNameServers returns the local NameServer, unless v names NameServers or an address server.

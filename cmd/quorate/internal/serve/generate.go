@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/clusterauth"
 	"github.com/quorate/quorate/internal/ops/confgen"
-	"github.com/quorate/quorate/internal/security/clusterauth"
 )
 
 func newGenerateKeyCommand() *cobra.Command {

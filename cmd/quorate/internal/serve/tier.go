@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/cmd/quorate/internal/terminal"
 	"github.com/quorate/quorate/embed"
+	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/objectstore/bucket"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/internal/cluster/inventory"
-	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/cluster/operation"
+	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/quorate/quorate/internal/storage/lightqueue/sorted"
+	"github.com/quorate/quorate/internal/lightqueue/sorted"
 )
 
 // The first byte of each key (docs/development/formats/lmq.md). A position sorts directly after its queue's head, and both after the marks.

@@ -7,8 +7,8 @@ import (
 	"math"
 	"strings"
 
+	"github.com/quorate/quorate/internal/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/lightqueue/sorted"
 )
 
 // sieve follows the entries in key order, and tells live ones from those that a deletion has made void.

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/quorate/quorate/internal/damage"
 	"github.com/quorate/quorate/internal/names"
-	"github.com/quorate/quorate/internal/storage/damage"
 	"github.com/quorate/quorate/message"
 )
 

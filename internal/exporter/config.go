@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/quorate/quorate/internal/observe/exporter/otlp"
+	"github.com/quorate/quorate/internal/exporter/otlp"
 	"github.com/quorate/quorate/internal/sys/oserr"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/quorate/quorate/internal/observe/exporter/otlp"
+	"github.com/quorate/quorate/internal/exporter/otlp"
 	"github.com/quorate/quorate/internal/sys/httplimit"
 )
 

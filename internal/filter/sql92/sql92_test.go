@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/quorate/quorate/internal/filter/sql92"
 	"github.com/quorate/quorate/internal/testkit/sqltest"
 	"github.com/quorate/quorate/internal/testkit/testseed"
-	"github.com/quorate/quorate/internal/wire/filter/sql92"
 )
 
 func match(t *testing.T, text string, properties map[string]string) bool {

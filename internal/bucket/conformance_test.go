@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/objectstore/bucket"
-	"github.com/quorate/quorate/internal/objectstore/bucket/buckettest"
+	"github.com/quorate/quorate/internal/bucket"
+	"github.com/quorate/quorate/internal/bucket/buckettest"
 )
 
 // test/seaweed runs the same test against S3.

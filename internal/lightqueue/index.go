@@ -17,7 +17,7 @@ import (
 	"weak"
 
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/storage/lightqueue/sorted"
+	"github.com/quorate/quorate/internal/lightqueue/sorted"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/internal/watermark"
 	"github.com/quorate/quorate/message"

@@ -4,7 +4,7 @@ package filter
 import (
 	"fmt"
 
-	"github.com/quorate/quorate/internal/wire/filter/sql92"
+	"github.com/quorate/quorate/internal/filter/sql92"
 	"github.com/quorate/quorate/message"
 )
 
