@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"path"
 
-	"github.com/quorate/quorate/broker/internal/control/access"
+	"github.com/quorate/quorate/broker/internal/access"
 	"github.com/quorate/quorate/broker/internal/control/users"
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/internal/security/acl/audit"

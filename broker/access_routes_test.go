@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/broker/internal/control/access"
+	"github.com/quorate/quorate/broker/internal/access"
 )
 
 func TestEveryRouteDeclaresAccess(t *testing.T) {
@@ -18,6 +18,6 @@ func TestEveryRouteDeclaresAccess(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, b.Close()) }()
 	for _, route := range slices.Concat(b.Routes()...) {
-		require.True(t, access.Declares(route.Code), "add %v to broker/internal/control/access/routes.go", route.Code)
+		require.True(t, access.Declares(route.Code), "add %v to broker/internal/access/routes.go", route.Code)
 	}
 }

@@ -3,7 +3,7 @@ package broker
 import (
 	"cmp"
 
-	"github.com/quorate/quorate/broker/internal/deliver/dedup"
+	"github.com/quorate/quorate/broker/internal/dedup"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/broker/internal/deliver/pop"
+	"github.com/quorate/quorate/broker/internal/pop"
 )
 
 // unread is what a group has not consumed of a topic.

@@ -3,10 +3,10 @@ package broker
 import (
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/group"
-	"github.com/quorate/quorate/broker/internal/control/quota"
-	"github.com/quorate/quorate/broker/internal/deliver/light"
-	"github.com/quorate/quorate/broker/internal/deliver/pop"
 	"github.com/quorate/quorate/broker/internal/extension"
+	"github.com/quorate/quorate/broker/internal/light"
+	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/meter"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"

@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/logid"
 )
 
 // openLogGuard reads the identity of the CommitLog.

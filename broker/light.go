@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/quorate/quorate/broker/internal/deliver/light"
-	"github.com/quorate/quorate/broker/internal/deliver/pop"
+	"github.com/quorate/quorate/broker/internal/light"
+	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/topic"

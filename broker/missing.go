@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/backup/tier"
 	"github.com/quorate/quorate/broker/internal/control/deletion"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/topic"
 	system "github.com/quorate/quorate/internal/names"
 )

@@ -7,7 +7,7 @@ import (
 	"math"
 	"net/netip"
 
-	"github.com/quorate/quorate/broker/internal/deliver/pop"
+	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/remoting"

@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"github.com/quorate/quorate/broker/internal/control/quota"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/remoting"
 )
 

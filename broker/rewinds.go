@@ -6,7 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker/event"
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
-	"github.com/quorate/quorate/broker/internal/heal/rewind"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"

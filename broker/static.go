@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"github.com/quorate/quorate/broker/internal/deliver/logical"
+	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/broker/topic"
 )
 

@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/broker/internal/backup/archive"
-	"github.com/quorate/quorate/broker/internal/backup/tier"
-	"github.com/quorate/quorate/broker/internal/control/sendgate"
+	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/state/paging"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/protocol"

@@ -3,8 +3,8 @@ package broker
 import (
 	"net/netip"
 
-	"github.com/quorate/quorate/broker/internal/deliver/timer"
 	"github.com/quorate/quorate/broker/internal/state/feature"
+	"github.com/quorate/quorate/broker/internal/timer"
 )
 
 func (b *Broker) openTimers(host netip.AddrPort) (err error) {

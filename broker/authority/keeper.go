@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/lifecycle"

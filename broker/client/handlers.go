@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/heal/rewind"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/message"

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/control/tombstone"
+	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/nameservers"

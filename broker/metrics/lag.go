@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/broker/internal/deliver/pop"
+	"github.com/quorate/quorate/broker/internal/pop"
 	"github.com/quorate/quorate/internal/names"
 )
 

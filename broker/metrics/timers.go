@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/quorate/quorate/broker/internal/deliver/timer"
+	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/internal/exporter"
 )
 

@@ -3,7 +3,7 @@ package offset
 import (
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/heal/rewind"
+	"github.com/quorate/quorate/broker/internal/rewind"
 )
 
 // The table also stores and replicates the recent losses of the CommitLog's tail, for the consumers that have no offset in it.

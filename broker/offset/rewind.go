@@ -1,7 +1,7 @@
 package offset
 
 import (
-	"github.com/quorate/quorate/broker/internal/heal/rewind"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/names"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/deliver/dedup"
+	"github.com/quorate/quorate/broker/internal/dedup"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/message"
 )

@@ -3,7 +3,7 @@ package produce
 import (
 	"bytes"
 
-	"github.com/quorate/quorate/broker/internal/deliver/dedup"
+	"github.com/quorate/quorate/broker/internal/dedup"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/message"
 )

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/quorate/quorate/broker/internal/control/quota"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/deliver/parked"
 	"github.com/quorate/quorate/broker/internal/extension"
+	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/broker/write"

@@ -3,7 +3,7 @@ package produce
 import (
 	"math/rand/v2"
 
-	"github.com/quorate/quorate/broker/internal/deliver/logical"
+	"github.com/quorate/quorate/broker/internal/logical"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/protocol"
 )

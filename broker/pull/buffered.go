@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/client"
-	"github.com/quorate/quorate/broker/internal/heal/rewind"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/protocol"
 )

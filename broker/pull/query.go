@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/backup/archive"
-	"github.com/quorate/quorate/broker/internal/deliver/light"
 	"github.com/quorate/quorate/broker/internal/extension"
+	"github.com/quorate/quorate/broker/internal/light"
 	"github.com/quorate/quorate/broker/internal/state/lookup"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/filter"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/backup/archive"
-	"github.com/quorate/quorate/broker/internal/control/quota"
+	"github.com/quorate/quorate/broker/internal/quota"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/store"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/deliver/logical"
-	"github.com/quorate/quorate/broker/internal/heal/rewind"
+	"github.com/quorate/quorate/broker/internal/logical"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/message"

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/quorate/quorate/broker/internal/control/tombstone"
+	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/internal/names"
 )
 

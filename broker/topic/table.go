@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/control/tombstone"
 	"github.com/quorate/quorate/broker/internal/state/changelog"
 	"github.com/quorate/quorate/broker/internal/state/paging"
+	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/static"
 	"github.com/quorate/quorate/internal/watermark"

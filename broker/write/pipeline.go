@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/control/tombstone"
+	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/remoting"

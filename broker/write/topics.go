@@ -1,6 +1,6 @@
 package write
 
-import "github.com/quorate/quorate/broker/internal/control/tombstone"
+import "github.com/quorate/quorate/broker/internal/tombstone"
 
 // Topics is what a Pipeline knows about the destinations of messages (topic.Table).
 type Topics interface {

@@ -4,5 +4,5 @@
 //   - clusterauth authenticates the servers of a cluster to each other with mutual TLS, and reloads the cluster key.
 //
 // They may import protocol and the base packages. remoting imports them, so the gates that apply these rules to requests are above it:
-// broker/internal/control/access for brokers, and internal/handlers/clustergate for NameServers and Controllers.
+// broker/internal/access for brokers, and internal/handlers/clustergate for NameServers and Controllers.
 package security

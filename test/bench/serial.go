@@ -37,7 +37,7 @@ var (
 		{"indexer", "store.(*Store).runIndex"},
 		{"checkpoints", "store.(*Store).runKeeper"},
 	}
-	timerStage = serialStage{"timer delivery", "broker/internal/deliver/timer.(*Timers).deliver"}
+	timerStage = serialStage{"timer delivery", "broker/internal/timer.(*Timers).deliver"}
 	popStage   = serialStage{"POP lock", "broker/internal/state/staged.(*Journal).Locked"}
 	// readerStage is serial for each connection only.
 	readerStage = serialStage{"connection's reader", "remoting.(*Conn).serve"}

@@ -30,20 +30,20 @@ type edit struct{ file, old, new string }
 // mutants undo one fix each.
 var mutants = map[string]edit{
 	"queue ends":              {"store/floors.go", "return end, begin > 0 && last <= begin", "return end, begin < 0 && last <= begin"},
-	"log identity":            {"broker/internal/heal/logid/verify.go", "\tif g.empty() {", "\tif true {"},
+	"log identity":            {"broker/internal/logid/verify.go", "\tif g.empty() {", "\tif true {"},
 	"proof of leadership":     {"broker/write/proof.go", "return p.cfg.StillLeads != nil && term.EarlyElection()", "return false && term.EarlyElection()"},
 	"ordered deletions":       {"broker/deletions.go", "{ return b.authority == nil && b.role.Replica() }", "{ return true }"},
 	"live state in retention": {"broker/retention.go", "case forced || err != nil || n == 0:", "case true:"},
 	"reserve for retention":   {"broker/retention.go", "return b.store.Reserve(sum)", "return nil"},
-	"open orderly message":    {"broker/internal/deliver/pop/orderly.go", "}); count <= 0 {", "}); count <= batchMax {"},
-	"refused orderly pop":     {"broker/internal/deliver/pop/orderly.go", "d.VisibleAt, d.Suspend = popTime, true", "d.Suspend = false"},
+	"open orderly message":    {"broker/internal/pop/orderly.go", "}); count <= 0 {", "}); count <= batchMax {"},
+	"refused orderly pop":     {"broker/internal/pop/orderly.go", "d.VisibleAt, d.Suspend = popTime, true", "d.Suspend = false"},
 
 	"copy of static mappings": {"broker/topic/static.go", "return c, c.Mapping.Validate()", "return c.withoutMapping(), nil"},
 	"copy of lite positions":  {lightScanFile, "return take(Change{Kind: SetPosition,", "return true || take(Change{Kind: SetPosition,"},
 	"copy of lite heads":      {lightScanFile, "return take(Change{Kind: SetEnd,", "return true || take(Change{Kind: SetEnd,"},
 
 	"copy of quotas":            {"broker/states.go", "table: &metasync.Source{Request: &protocol.ListQuotasRequest{}, Paged: true, Optional: true, Table: b.quotas},", ""},
-	"replicated quota change":   {"broker/internal/control/quota/handlers.go", "return old, changed, h.Master.Replicate(ctx, false)", "return old, changed, nil"},
+	"replicated quota change":   {"broker/internal/quota/handlers.go", "return old, changed, h.Master.Replicate(ctx, false)", "return old, changed, nil"},
 	"copy of the scaling state": {"broker/internal/control/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},
 	"replicated scaling change": {"broker/internal/control/scaling/keeper.go", "k.Master.Replicate(ctx, true); err != nil", "ctx.Err(); err != nil"},
 }
@@ -54,8 +54,8 @@ var unaskedDeletion = edit{"store/retention.go", "decide(now, use.most(), manual
 
 // growingMutants need a second replica group.
 var growingMutants = map[string]edit{
-	"sends to a retiring group":  {"broker/internal/control/sendgate/sendgate.go", "s.Mode == protocol.ScalingRetiring || ", ""},
-	"retry at a retiring group":  {"broker/internal/control/sendgate/sendgate.go", "return r.retries", "return r.sends"},
+	"sends to a retiring group":  {"broker/internal/sendgate/sendgate.go", "s.Mode == protocol.ScalingRetiring || ", ""},
+	"retry at a retiring group":  {"broker/internal/sendgate/sendgate.go", "return r.retries", "return r.sends"},
 	"retirement awaits timers":   {"broker/internal/control/scaling/waits.go", "if timers > 0 {", "if timers < 0 {"},
 	"retirement awaits delays":   {"broker/internal/control/scaling/waits.go", "if delayed > 0 {", "if delayed < 0 {"},
 	"retirement awaits backlogs": {"broker/internal/control/scaling/waits.go", "waits = append(waits, k.lagWaits(groups, c.Name, k.ends(c))...)", ""},
@@ -73,8 +73,8 @@ var mirrorMutants = map[string]edit{
 
 const (
 	lightScanFile = "internal/lightqueue/scan.go"
-	catalogFile   = "broker/internal/backup/tier/catalog.go"
-	sweepFile     = "broker/internal/backup/tier/sweep.go"
+	catalogFile   = "broker/internal/tier/catalog.go"
+	sweepFile     = "broker/internal/tier/sweep.go"
 )
 
 // bucketMutants need a bucket. Some undo several safeguards that stand in for each other.
@@ -90,17 +90,17 @@ var bucketMutants = map[string][]edit{
 		{sweepFile, "return m.deps.Broker.Prove(ctx)", "return nil"},
 	},
 	"retention awaits the archive": {
-		{"broker/internal/backup/tier/missing.go", "if t.unarchived() < end {", "if false {"},
+		{"broker/internal/tier/missing.go", "if t.unarchived() < end {", "if false {"},
 	},
-	"check before a local deletion": {{"broker/internal/backup/tier/missing.go", "if f == nil || !t.cfg.On() {", "if true {"}},
+	"check before a local deletion": {{"broker/internal/tier/missing.go", "if f == nil || !t.cfg.On() {", "if true {"}},
 	"restore points hold objects":   {{sweepFile, "needed := m == nil || lists(m, o.Name)", "needed := m == nil"}},
 	"mark of a drill":               {{"internal/objectstore/backupformat/restore.go", "r.LogEnd, r.Drill; r.Drill {", "r.LogEnd, false; false {"}},
-	"superseded piece goes last": {{"broker/internal/backup/tier/backup.go", "\t\t\tif err := m.put(ctx, backupAttempts, p.Name(),", `for _, old := range replaced { _ = m.bucket.Delete(ctx, old.Name()) }
+	"superseded piece goes last": {{"broker/internal/tier/backup.go", "\t\t\tif err := m.put(ctx, backupAttempts, p.Name(),", `for _, old := range replaced { _ = m.bucket.Delete(ctx, old.Name()) }
 			if err := m.put(ctx, backupAttempts, p.Name(),`}},
 	"repair of lost pieces":        {{sweepFile, "s.repairLog(ctx), ", ""}},
-	"generation of a restore":      {{"broker/internal/backup/tier/claim.go", "case other == w || other.Before(w):", "case other == w || other.Before(w) || other.Generation() > w.Generation():"}},
-	"empty store on a used prefix": {{"broker/internal/backup/tier/tier.go", "case len(all) > 0:", "case len(all) < 0:"}},
-	"retention of a topic":         {{"broker/internal/backup/tier/retention.go", "hours := m.retention(c, name)\n", "hours := m.live.Load().ReservedHours\n"}},
+	"generation of a restore":      {{"broker/internal/tier/claim.go", "case other == w || other.Before(w):", "case other == w || other.Before(w) || other.Generation() > w.Generation():"}},
+	"empty store on a used prefix": {{"broker/internal/tier/tier.go", "case len(all) > 0:", "case len(all) < 0:"}},
+	"retention of a topic":         {{"broker/internal/tier/retention.go", "hours := m.retention(c, name)\n", "hours := m.live.Load().ReservedHours\n"}},
 }
 
 // sickMutants undo a mechanism that withstands one faulty host. TestSickHost must catch each with the faults named here.

@@ -32,7 +32,7 @@ type Rule struct {
 
 const forwarded, local = true, false
 
-// rules has a row for every messaging route of a broker; a test in broker/internal/control/access checks that.
+// rules has a row for every messaging route of a broker; a test in broker/internal/access checks that.
 var rules = map[protocol.RequestCode]Rule{
 	// Producers.
 	protocol.CodeSendMessage:        {Send, forwarded},

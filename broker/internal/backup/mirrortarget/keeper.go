@@ -16,11 +16,11 @@ import (
 	"net/netip"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/broker/internal/control/sendgate"
-	"github.com/quorate/quorate/broker/internal/deliver/timer"
+	"github.com/quorate/quorate/broker/internal/sendgate"
 	"github.com/quorate/quorate/broker/internal/state/logread"
 	"github.com/quorate/quorate/broker/internal/state/replicagroup"
 	"github.com/quorate/quorate/broker/internal/state/staged"
+	"github.com/quorate/quorate/broker/internal/timer"
 	"github.com/quorate/quorate/broker/offset"
 	"github.com/quorate/quorate/broker/register"
 	"github.com/quorate/quorate/broker/topic"

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/broker/internal/control/tombstone"
+	"github.com/quorate/quorate/broker/internal/tombstone"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/store"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
-	"github.com/quorate/quorate/broker/internal/backup/tier"
 	"github.com/quorate/quorate/broker/internal/state/paging"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/broker/internal/backup/tier"
-	"github.com/quorate/quorate/broker/internal/control/sendgate"
+	"github.com/quorate/quorate/broker/internal/sendgate"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
-	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/protocol"

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
-	"github.com/quorate/quorate/broker/internal/backup/tier"
-	"github.com/quorate/quorate/broker/internal/control/sendgate"
-	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/logid"
+	"github.com/quorate/quorate/broker/internal/sendgate"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"

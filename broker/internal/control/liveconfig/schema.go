@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/advice"
-	"github.com/quorate/quorate/broker/internal/backup/tier"
+	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/internal/bucket"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/conf"

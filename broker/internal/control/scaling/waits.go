@@ -9,9 +9,9 @@ import (
 
 	"github.com/quorate/quorate/broker/client"
 	"github.com/quorate/quorate/broker/delay"
-	"github.com/quorate/quorate/broker/internal/deliver/light"
-	"github.com/quorate/quorate/broker/internal/deliver/pop"
-	"github.com/quorate/quorate/broker/internal/heal/rewind"
+	"github.com/quorate/quorate/broker/internal/light"
+	"github.com/quorate/quorate/broker/internal/pop"
+	"github.com/quorate/quorate/broker/internal/rewind"
 	"github.com/quorate/quorate/broker/topic"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/protocol"

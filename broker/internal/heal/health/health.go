@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha/group"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"

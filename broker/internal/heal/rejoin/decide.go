@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/protocol"

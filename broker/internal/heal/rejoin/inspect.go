@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/quorate/quorate/broker/internal/heal/logid"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/internal/sys/oserr"
 	"github.com/quorate/quorate/store/checkpoint"

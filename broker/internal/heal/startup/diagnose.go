@@ -13,8 +13,8 @@ import (
 	"syscall"
 
 	"github.com/quorate/quorate/broker/authority"
-	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/conf/preflight"
 	"github.com/quorate/quorate/internal/fastjson"
 	"github.com/quorate/quorate/internal/storage/filesum"

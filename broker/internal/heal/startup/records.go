@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/commitlog"

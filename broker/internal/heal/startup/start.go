@@ -16,8 +16,8 @@ import (
 
 	"github.com/quorate/quorate/broker/authority"
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/storage/storefiles"
 )

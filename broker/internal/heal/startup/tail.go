@@ -7,9 +7,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/quorate/quorate/broker/internal/heal/logid"
 	"github.com/quorate/quorate/broker/internal/heal/peerlog"
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
+	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/store"
 )
