@@ -1,4 +1,4 @@
-// Package internal holds the code that is not part of Quorate's Go API. The base packages stand directly in it. Every package may import
+// Package internal holds the code that is not part of Quorate's Go API. Its base packages are in no folder. Every package may import
 // them, and they import only each other:
 //
 //   - conf binds configuration keys. Its subpackages read files as RocketMQ does, and describe the keys.
@@ -9,6 +9,10 @@
 //
 // The other packages are in folders, whose doc.go says what belongs there. From the bottom up they are observe; storage, security and wire;
 // objectstore, cluster and handlers; and ops.
+//
+// Some packages belong to a folder and follow its rules, but stand beside it: bucket, clusterauth, condition, damage, descriptors,
+// exporter, filter, lightqueue, logsum, nameservers, openports, static and synctime. Released fields and signatures have their types, so
+// their import paths must not change. Do not add to them: a new exported name must not use an internal type.
 //
 // Three entries are not part of the product: testkit supports tests, gen generates reference pages, and lint tests the shape of the
 // repository, including the rules for imports.

@@ -10,4 +10,8 @@
 //
 // Two small packages stand beside them, and import no package of the broker: extension names the interfaces of type assertions between its
 // parts, and limit has the size limits that several handlers share.
+//
+// The remaining packages belong to a folder and follow its rules, but stand beside it: access, dedup, light, logical, logid, parked, pop,
+// quota, rewind, sendgate, tier, timer, tombstone and wallclock. Released fields and signatures have their types, so their import paths
+// must not change.
 package internal

@@ -6,4 +6,6 @@
 //   - openports reports the unprotected ports for doctor.
 //
 // They may import remoting, protocol, internal/security, internal/observe and the base packages.
+//
+// openports belongs to this folder, but stands directly in internal, because the released API names its types.
 package handlers

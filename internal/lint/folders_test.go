@@ -76,6 +76,33 @@ var mayImport = map[string]string{
 
 const anyFolder = "*"
 
+// besideFolder lists the packages that belong to a folder, but stand beside it. The released API names their types, and
+// TestSmokeReleasedGoAPIRemains fails if their import paths change.
+var besideFolder = map[string]string{
+	"internal/sys":            "descriptors",
+	"internal/observe":        "exporter condition",
+	"internal/storage":        "logsum lightqueue damage synctime",
+	"internal/security":       "clusterauth",
+	"internal/wire":           "filter",
+	"internal/objectstore":    "bucket",
+	"internal/cluster":        "nameservers static",
+	"internal/handlers":       "openports",
+	"broker/internal/deliver": "pop light timer logical parked dedup",
+	"broker/internal/control": "access quota sendgate tombstone",
+	"broker/internal/heal":    "rewind logid wallclock",
+	"broker/internal/backup":  "tier",
+}
+
+// logicalPath returns the path that a package would have within its folder.
+func logicalPath(name string) string {
+	for folder, packages := range besideFolder {
+		if path.Dir(folder) == path.Dir(name) && slices.Contains(strings.Fields(packages), path.Base(name)) {
+			return path.Join(folder, path.Base(name))
+		}
+	}
+	return name
+}
+
 // testsMayImport is what test files may import in addition. Those of the package broker also start a replica group, to test its
 // unexported list of derived states.
 func testsMayImport(file string) string {
@@ -88,7 +115,7 @@ func testsMayImport(file string) string {
 
 // folderOf returns the key of mayImport for a package or file, or ".".
 func folderOf(name string) string {
-	for ; name != "."; name = path.Dir(name) {
+	for ; name != "."; name = path.Dir(logicalPath(name)) {
 		if _, listed := mayImport[name]; listed {
 			break
 		}
@@ -121,7 +148,10 @@ func TestInternalFoldersAreFewAndDescribed(t *testing.T) {
 	for dir, entriesMax := range map[string]int{"internal": 20, "broker/internal": 12} {
 		found, err := os.ReadDir(filepath.Join(root, dir))
 		require.NoError(t, err)
-		found = slices.DeleteFunc(found, func(e os.DirEntry) bool { return !e.IsDir() })
+		found = slices.DeleteFunc(found, func(e os.DirEntry) bool {
+			name := path.Join(dir, e.Name())
+			return !e.IsDir() || logicalPath(name) != name
+		})
 		require.LessOrEqual(t, len(found), entriesMax, "put the new package into a folder of %s", dir)
 	}
 	for folder, allowed := range mayImport {
@@ -132,10 +162,14 @@ func TestInternalFoldersAreFewAndDescribed(t *testing.T) {
 		require.NoError(t, err)
 		members, err := os.ReadDir(filepath.Join(root, folder))
 		require.NoError(t, err)
+		names := strings.Fields(besideFolder[folder])
 		for _, m := range members {
 			if m.IsDir() {
-				require.Regexp(t, `\b`+m.Name()+`\b`, string(text), "%s/doc.go does not name a package of its folder", folder)
+				names = append(names, m.Name())
 			}
+		}
+		for _, name := range names {
+			require.Regexp(t, `\b`+name+`\b`, string(text), "%s/doc.go does not name a package of its folder", folder)
 		}
 	}
 }

@@ -5,4 +5,6 @@
 //
 // The broker's side is in broker/internal/backup, and the commands that need a running broker are in internal/ops/backupadmin. These
 // packages may import store, message, ha, internal/storage and the base packages.
+//
+// bucket belongs to this folder, but stands directly in internal, because the released API names its types.
 package objectstore

@@ -6,4 +6,6 @@
 //   - certexpiry warns before a TLS certificate expires.
 //
 // They may import only base packages, so that every layer can use them.
+//
+// exporter and condition belong to this folder, but stand directly in internal, because the released API names their types.
 package observe

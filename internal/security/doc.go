@@ -5,4 +5,6 @@
 //
 // They may import protocol and the base packages. remoting imports them, so the gates that apply these rules to requests are above it:
 // broker/internal/access for brokers, and internal/handlers/clustergate for NameServers and Controllers.
+//
+// clusterauth belongs to this folder, but stands directly in internal, because the released API names its types.
 package security

@@ -9,4 +9,7 @@
 //   - synctime measures fsyncs.
 //
 // They may import message and the base packages, but not store. What needs a whole store, such as a restore, belongs in objectstore.
+//
+// logsum, lightqueue, damage and synctime belong to this folder, but stand directly in internal, because the released API names their
+// types.
 package storage

@@ -7,4 +7,6 @@
 //   - filelock locks files, oserr matches system errors, and systemd reports the start to systemd.
 //
 // They may import only base packages.
+//
+// descriptors belongs to this folder, but stands directly in internal, because the released API names its types.
 package sys

@@ -8,4 +8,6 @@
 //   - grpcclient is the minimal gRPC client of the commands.
 //
 // They do not depend on each other. They may import protocol, message and the base packages, but not remoting.
+//
+// filter belongs to this folder, but stands directly in internal, because the released API names its types.
 package wire

@@ -8,4 +8,6 @@
 //
 // They may import each other, the other folders of broker/internal, the broker's exported subpackages, such as topic and write, and the
 // layers below the servers except admin, client and internal/ops.
+//
+// tier belongs to this folder, but stands directly in broker/internal, because the released API names its types.
 package backup

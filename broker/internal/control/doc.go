@@ -9,4 +9,7 @@
 //
 // They may import each other, the other folders of broker/internal, the broker's exported subpackages, such as topic and write, and the
 // layers below the servers except admin, client and internal/ops.
+//
+// access, quota, sendgate and tombstone belong to this folder, but stand directly in broker/internal, because the released API names their
+// types.
 package control

@@ -18,4 +18,6 @@
 //
 // They may import broker/internal/state, the broker's exported subpackages, such as topic and write, and the layers below the servers
 // except admin, client and internal/ops.
+//
+// rewind, logid and wallclock belong to this folder, but stand directly in broker/internal, because the released API names their types.
 package heal
