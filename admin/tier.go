@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/protocol"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker/metasync"
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/consumequeue"

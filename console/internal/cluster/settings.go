@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/cluster/operation"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/ops/settingschange"
 )
 

@@ -3,7 +3,7 @@ package resources
 import (
 	"maps"
 
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/clustersettings"
 )
 
 // Schema returns the JSON Schema of a file, for editors. The parser also accepts other spellings of values, such as RW for rw.

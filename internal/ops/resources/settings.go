@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/ops/settingschange"
 )
 

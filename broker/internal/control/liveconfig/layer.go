@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/internal/logid"
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/protocol"
 )

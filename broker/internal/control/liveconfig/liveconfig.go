@@ -1,5 +1,5 @@
 // Package liveconfig keeps the configuration that a broker runs with: its own keys, the updates that it gets at run time, and the cluster
-// settings on top of both (ADR 0046). The document of the cluster settings and its rules are in internal/cluster/clustersettings.
+// settings on top of both (ADR 0046). The document of the cluster settings and its rules are in internal/clustersettings.
 //
 // Start opens a broker with the settings that it has accepted, and records them in a Layer. While the broker runs, its Keeper follows the
 // NameServers, checks and applies changes, and keeps a broker whose settings may be out of date from losing messages.

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/internal/bucket"
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/nameservers"
 	"github.com/quorate/quorate/internal/vfs"

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/role"
 	"github.com/quorate/quorate/broker/write"
 	"github.com/quorate/quorate/internal/cluster/addresses"
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/conf/javaconf"
 	"github.com/quorate/quorate/internal/conf/javakeys"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
-	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/clustersettings"
 )
 
 func brokerConfig(ctx context.Context, a *admin.Client, broker string) (map[string]string, error) {
