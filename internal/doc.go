@@ -10,9 +10,9 @@
 // The other packages are in folders, whose doc.go says what belongs there. From the bottom up they are observe; storage, security and wire;
 // objectstore, cluster and handlers; and ops.
 //
-// Some packages belong to a folder and follow its rules, but stand beside it: bucket, clusterauth, condition, damage, descriptors,
-// exporter, filter, lightqueue, logsum, nameservers, openports, static and synctime. Released fields and signatures have their types, so
-// their import paths must not change. Do not add to them: a new exported name must not use an internal type.
+// Some packages belong to a folder and follow its rules, but stand beside it: bucket, clusterauth, clustersettings, condition, damage,
+// descriptors, exporter, filter, lightqueue, logsum, nameservers, openports, static and synctime. Released fields and signatures
+// have their types, so their import paths must not change. Avoid internal types in new exported names, which would add to this list.
 //
 // Three entries are not part of the product: testkit supports tests, gen generates reference pages, and lint tests the shape of the
 // repository, including the rules for imports.

@@ -13,5 +13,5 @@
 // They may import remoting, protocol, message, internal/storage, internal/observe and the base packages. They are below admin and client; a
 // procedure that needs those belongs in internal/ops.
 //
-// nameservers and static belong to this folder, but stand directly in internal, because the released API names their types.
+// clustersettings, nameservers and static belong to this folder, but stand directly in internal, because the released API names their types.
 package cluster

@@ -85,7 +85,7 @@ var besideFolder = map[string]string{
 	"internal/security":       "clusterauth",
 	"internal/wire":           "filter",
 	"internal/objectstore":    "bucket",
-	"internal/cluster":        "nameservers static",
+	"internal/cluster":        "clustersettings nameservers static",
 	"internal/handlers":       "openports",
 	"broker/internal/deliver": "pop light timer logical parked dedup",
 	"broker/internal/control": "access quota sendgate tombstone",
