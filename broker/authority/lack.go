@@ -2,10 +2,10 @@ package authority
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ha/group"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/protocol"
 )
 
@@ -96,5 +96,5 @@ func because(what string, err error) string {
 	if err == nil {
 		return what
 	}
-	return what + ": " + strings.ReplaceAll(err.Error(), "\n", "; ") // joined errors are lines of their own, and this is one
+	return what + ": " + condition.OneLine(err)
 }

@@ -110,3 +110,6 @@ func sorted(all []Condition) []Condition {
 	})
 	return all
 }
+
+// OneLine returns the text of err for a detail, or for another field that has one line. Joined errors have a line each.
+func OneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

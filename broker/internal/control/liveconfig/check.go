@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/internal/tier"
 	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
 )
@@ -25,7 +26,7 @@ func (k *Keeper[C]) checkConfig(ctx context.Context, c remoting.Call[protocol.Ch
 			err = k.forget(ctx)
 		}
 		if err != nil {
-			return nil, protocol.Errorf(protocol.SystemError, "%s", oneLine(err))
+			return nil, protocol.Errorf(protocol.SystemError, "%s", condition.OneLine(err))
 		}
 		return &remoting.Reply{}, nil
 	}
@@ -43,7 +44,7 @@ func (k *Keeper[C]) checkConfig(ctx context.Context, c remoting.Call[protocol.Ch
 	}
 	check, err := k.checkChange(ctx, change, c.Conn.Member() || k.started.ACL)
 	if err != nil {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "%s", oneLine(err))
+		return nil, protocol.Errorf(protocol.InvalidParameter, "%s", condition.OneLine(err))
 	}
 	return paging.Reply(check, nil)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/advice"
 	"github.com/quorate/quorate/broker/internal/logid"
 	"github.com/quorate/quorate/internal/clustersettings"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/protocol"
 )
@@ -241,7 +242,7 @@ func (l *Layer[C]) report(running config[C]) clustersettings.Report {
 	if waiting := clustersettings.Changed(l.saved.Started, next); len(waiting) > 0 {
 		outcome := clustersettings.Outcome{State: clustersettings.PendingRestart}
 		if l.failure != nil && maps.Equal(l.failed, next) {
-			outcome = clustersettings.Outcome{State: clustersettings.Rejected, Reason: "the broker could not start with this value: " + oneLine(l.failure)}
+			outcome = clustersettings.Outcome{State: clustersettings.Rejected, Reason: "the broker could not start with this value: " + condition.OneLine(l.failure)}
 		}
 		now, then := running.texts(), l.wanted().texts()
 		for _, key := range waiting {
@@ -255,7 +256,7 @@ func (l *Layer[C]) report(running config[C]) clustersettings.Report {
 		if _, unknown := errors.AsType[unknownKeyError](err); unknown {
 			state = clustersettings.Unsupported
 		}
-		keys[key] = clustersettings.Outcome{State: state, Reason: oneLine(err)}
+		keys[key] = clustersettings.Outcome{State: state, Reason: condition.OneLine(err)}
 	}
 	for key := range l.saved.Document.Values {
 		if reason := l.override(key); reason != "" {
@@ -264,5 +265,3 @@ func (l *Layer[C]) report(running config[C]) clustersettings.Report {
 	}
 	return clustersettings.Report{Document: l.saved.Document, Keys: keys, Declined: slices.Sorted(maps.Values(l.declined))}
 }
-
-func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

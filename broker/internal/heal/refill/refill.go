@@ -156,7 +156,7 @@ func (k *Keeper) report() {
 	case lacks && fits && len(holders) > 0:
 		detail := fmt.Sprintf("it starts at offset %d, and earlier files are on %s", begin, strings.Join(holders, ", "))
 		if k.obstacle != nil {
-			detail += "; " + strings.ReplaceAll(k.obstacle.Error(), "\n", "; ")
+			detail += "; " + condition.OneLine(k.obstacle)
 		}
 		k.deps.Conditions.Raise(condition.LogIncomplete, detail)
 	case log.AwaitsRefill() && !log.AwaitsFiles():

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ha"
+	"github.com/quorate/quorate/internal/condition"
 )
 
 const (
@@ -47,8 +48,8 @@ func decodePlan(text string) (p Plan, err error) {
 	return p, nil
 }
 
-// oneLine is an error as a Plan's reason. Joined errors have a line each.
-func oneLine(err error) string {
-	text := strings.ReplaceAll(err.Error(), "\n", "; ")
+// reasonOf is an error as a Plan's reason.
+func reasonOf(err error) string {
+	text := condition.OneLine(err)
 	return strings.ToValidUTF8(text[:min(len(text), reasonBytesMax)], "")
 }

@@ -90,7 +90,7 @@ func (p Peers) Reserve(ctx context.Context, cause Cause, store Contents) (Plan, 
 			return Plan{}, err
 		}
 	}
-	plan := Plan{NewID: id, CheckCode: fmt.Sprintf("%s;%d", p.Addr, time.Now().UnixMilli()), Reason: oneLine(cause.Err)}
+	plan := Plan{NewID: id, CheckCode: fmt.Sprintf("%s;%d", p.Addr, time.Now().UnixMilli()), Reason: reasonOf(cause.Err)}
 	if !cause.Borrowed {
 		plan.OldID = store.ID
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/internal/heal/rejoin"
@@ -109,7 +108,7 @@ func (r *repairer) Repair(ctx context.Context) error {
 		case result == impossible:
 			return errors.Join(d.Err, reason)
 		default:
-			r.Conditions.Raise(t.condition, oneLine(reason)+". The store needs repair because: "+oneLine(d.Err))
+			r.Conditions.Raise(t.condition, condition.OneLine(reason)+". The store needs repair because: "+condition.OneLine(d.Err))
 		}
 		if !t.pause(ctx, pollInterval) {
 			return nil
@@ -138,5 +137,3 @@ func (r *repairer) retryRead(_ context.Context, d diagnosis) (verdict, error) {
 	}
 	return done, nil
 }
-
-func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
