@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/control/users"
 	"github.com/quorate/quorate/broker/internal/state/feature"
 	"github.com/quorate/quorate/internal/security/acl/audit"
-	"github.com/quorate/quorate/internal/vfs"
 )
 
 // AuthConfig configures authentication and authorization. See docs/security.md.
@@ -22,14 +21,11 @@ func (b *Broker) openAccess(host netip.AddrPort) (err error) {
 	logger := b.component("acl")
 	deps := access.Deps{
 		Users: users.Deps{
-			Store: b.store, Writer: b.pipeline, Host: host, Files: b.cfg.Store.FS, Dir: path.Join(b.cfg.Store.RootDir, "config"),
+			Store: b.store, Writer: b.pipeline, Host: host, Files: b.cfg.files(), Dir: path.Join(b.cfg.Store.RootDir, "config"),
 			Supported: func() error { return b.groupSupports(feature.ACL) }, Logger: logger,
 		},
 		Records: b.messages, Cluster: b.cfg.Identity.Cluster, Members: b.deps.TLS.Cluster(), Replicated: b.authority != nil || b.role.Replica(),
 		Replica: b.role.Replica, Master: b.role.TrustedMaster, Client: b.outgoing, Audit: audit.New(b.deps.Logger), Logger: logger,
-	}
-	if deps.Users.Files == nil {
-		deps.Users.Files = vfs.OS()
 	}
 	if b.authority != nil {
 		deps.RefreshRole = b.authority.Refresh

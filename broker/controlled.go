@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/broker/role"
 	"github.com/quorate/quorate/ha"
 	"github.com/quorate/quorate/ha/group"
-	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/remoting"
 	"github.com/quorate/quorate/replication"
 )
@@ -39,10 +38,7 @@ func (c Config) leavesControllers() error {
 	if c.Replication.Controller.Enabled {
 		return nil
 	}
-	fsys, promise := c.Store.FS, path.Join(c.Store.RootDir, promiseName)
-	if fsys == nil {
-		fsys = vfs.OS()
-	}
+	fsys, promise := c.files(), path.Join(c.Store.RootDir, promiseName)
 	switch _, err := fsys.Stat(promise); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil

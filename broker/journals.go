@@ -8,19 +8,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/quorate/quorate/internal/storage/journal"
-	"github.com/quorate/quorate/internal/vfs"
 )
 
 // journals are the files of the topic and consumer group tables; nil until opened.
 type journals struct{ topics, groups *journal.File }
 
 func (b *Broker) openJournals() (err error) {
-	fsys := b.cfg.Store.FS
-	if fsys == nil {
-		fsys = vfs.OS()
-	}
 	open := func(name string) (*journal.File, error) {
-		return journal.Open(b.store, fsys, path.Join(b.cfg.Store.RootDir, "config", name), b.component("journal"))
+		return journal.Open(b.store, b.cfg.files(), path.Join(b.cfg.Store.RootDir, "config", name), b.component("journal"))
 	}
 	if b.journals.topics, err = open("topics.json"); err != nil {
 		return err

@@ -113,6 +113,7 @@ func (c Config) rejoins() bool {
 // startup returns the settings that decide about repairs at a start.
 func (c Config) startup() startup.Config {
 	controlled := c.Replication.Controller.Enabled
+	c.Store.FS = c.files()
 	return startup.Config{
 		Store: c.Store, Group: peerlog.Keys{Cluster: c.Identity.Cluster, Name: c.Identity.Name, SizeMin: c.groupSizeMin(), Controlled: controlled},
 		AutoRepair: c.AutoRepair, Listens: c.ListensForReplicas(), StaticMaster: !controlled && c.Replication.Role != Slave, Rejoins: c.rejoins(),

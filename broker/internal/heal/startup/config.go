@@ -1,7 +1,6 @@
 package startup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +15,7 @@ import (
 
 // Config is the part of a broker's configuration that decides about repairs.
 type Config struct {
-	Store store.Config
+	Store store.Config // its FS is not nil
 	Group peerlog.Keys
 	// AutoRepair is enableAutoRepair.
 	AutoRepair bool
@@ -34,7 +33,7 @@ func (c Config) RepairsHoles() bool { return c.AutoRepair && c.Directory().Expec
 
 // Directory reads which other members the store remembers. The store need not be open.
 func (c Config) Directory() peerlog.Directory {
-	return peerlog.ReadDirectory(peerlog.ClosedStore{FS: c.files(), Root: c.Store.RootDir}, c.Group)
+	return peerlog.ReadDirectory(peerlog.ClosedStore{FS: c.Store.FS, Root: c.Store.RootDir}, c.Group)
 }
 
 // usesPeers reports whether the broker may take tables and records from other members at its start.
@@ -46,14 +45,12 @@ func (c Config) queryMembers(ctx context.Context, peers rejoin.Peers) (rejoin.Gr
 	return peers.QueryMembers(ctx, rejoin.All)
 }
 
-func (c Config) files() vfs.FS { return cmp.Or(c.Store.FS, vfs.OS()) }
-
 // rootFiles returns the store without its CommitLog directories, whose lookup can fail.
-func (c Config) rootFiles() rejoin.Store { return rejoin.Store{FS: c.files(), Root: c.Store.RootDir} }
+func (c Config) rootFiles() rejoin.Store { return rejoin.Store{FS: c.Store.FS, Root: c.Store.RootDir} }
 
 func (c Config) storeFiles() (rejoin.Store, error) {
 	dirs, err := store.LogDirs(c.Store)
-	return rejoin.Store{FS: c.files(), Root: c.Store.RootDir, LogDirs: dirs, Cluster: c.Group.Cluster, Broker: c.Group.Name}, err
+	return rejoin.Store{FS: c.Store.FS, Root: c.Store.RootDir, LogDirs: dirs, Cluster: c.Group.Cluster, Broker: c.Group.Name}, err
 }
 
 // withLockedStore calls change while no other process can open the store.

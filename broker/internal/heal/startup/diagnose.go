@@ -211,6 +211,6 @@ func (c Config) onceHad(t storefiles.Table) bool {
 }
 
 func (c Config) lacksConfigFile(name string) bool {
-	_, err := c.files().Stat(path.Join(c.Store.RootDir, storefiles.ConfigDir, name))
+	_, err := c.Store.FS.Stat(path.Join(c.Store.RootDir, storefiles.ConfigDir, name))
 	return errors.Is(err, fs.ErrNotExist)
 }

@@ -101,7 +101,7 @@ func (r *repairer) inherit(earlier recordRepairs) {
 
 // membersWithLog returns the other members whose log has the identity of the real store, and why any other is left out.
 func (c Config) membersWithLog(ctx context.Context, peers rejoin.Peers) (members []rejoin.Member, leftOut error) {
-	identity, err := logid.ReadID(c.files(), c.Store.RootDir)
+	identity, err := logid.ReadID(c.Store.FS, c.Store.RootDir)
 	if err != nil {
 		return nil, err
 	}

@@ -92,7 +92,7 @@ func (r *repairer) setAside(plan rejoin.Plan) error {
 
 // ResumeSettingAside completes a move that a crash interrupted, whatever the settings are now: the rest is not a store.
 func (c Config) ResumeSettingAside() error {
-	if interrupted, err := rejoin.Interrupted(c.files(), c.Store.RootDir); !interrupted {
+	if interrupted, err := rejoin.Interrupted(c.Store.FS, c.Store.RootDir); !interrupted {
 		return err
 	}
 	return c.withLockedStore("finish setting the store aside", rejoin.Store.Resume)

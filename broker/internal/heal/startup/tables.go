@@ -96,7 +96,7 @@ func (r *repairer) withRemedy(reason error) error {
 
 // tableSource returns the address of the member to copy the tables from, or why there is none.
 func (r *repairer) tableSource(ctx context.Context) (string, error) {
-	identity, err := logid.ReadID(r.cfg.files(), r.cfg.Store.RootDir)
+	identity, err := logid.ReadID(r.cfg.Store.FS, r.cfg.Store.RootDir)
 	if err != nil {
 		return "", err
 	}
