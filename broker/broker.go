@@ -302,8 +302,7 @@ func (b *Broker) openTables() (err error) {
 		return err
 	}
 	b.lostTail = losttail.New(losttail.Deps{Broker: rewindBroker{b}, Store: b.store, Topics: b.topics, Offsets: b.offsets, Logger: b.component("offset")})
-	staticMaster := !b.cfg.Replication.Controller.Enabled && b.cfg.Replication.Role != Slave
-	if err = b.lostTail.Recovered(staticMaster); err != nil { // also of the topics that were just restored
+	if err = b.lostTail.Recovered(b.cfg.startup().StaticMaster); err != nil { // also of the topics that were just restored
 		return err
 	}
 	b.clients = client.New(b.cfg.Client, b.groups, b.topics, b.component("client"))
