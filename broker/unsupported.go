@@ -25,7 +25,8 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.RepairHoles = start.RepairsHoles()
+	members := start.Directory()
+	cfg.RepairHoles = start.RepairsHoles(members)
 	s, err := store.Open(cfg, b.deps.Logger)
 	if err != nil {
 		return nil, err
@@ -33,7 +34,7 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 	if first {
 		files.Mark()
 	}
-	if err := start.CheckStaticTail(s); err != nil {
+	if err := start.CheckStaticTail(s, members); err != nil {
 		s.Abandon()
 		return nil, errors.Join(err, s.Close())
 	}

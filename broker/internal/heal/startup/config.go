@@ -29,7 +29,9 @@ type Config struct {
 
 // RepairsHoles reports whether a missing CommitLog file is fetched from a peer. A rejoin would wait for good if every member has
 // lost a file.
-func (c Config) RepairsHoles() bool { return c.AutoRepair && c.Directory().Expected() }
+func (c Config) RepairsHoles(members peerlog.Directory) bool {
+	return c.AutoRepair && members.Expected()
+}
 
 // Directory reads which other members the store remembers. The store need not be open.
 func (c Config) Directory() peerlog.Directory {

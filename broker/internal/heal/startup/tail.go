@@ -18,9 +18,10 @@ import (
 // master for its log, so they would otherwise truncate acknowledged records. It waits for no replica, because none may ever return.
 // Any member that has crashed also uses it to compare its last records, whose checksums were not written yet.
 type tailFetcher struct {
-	cfg    Config
-	link   connector
-	logger *slog.Logger
+	cfg     Config
+	members peerlog.Directory
+	link    connector
+	logger  *slog.Logger
 
 	client  *remoting.Client // nil until the members are asked
 	sources []*peerlog.Source
@@ -49,7 +50,7 @@ func (t *tailFetcher) storeConfig(ctx context.Context) store.Config {
 // fetch implements store.Config.ContinueLog.
 func (t *tailFetcher) fetch(ctx context.Context, end store.LogEnd) ([]byte, error) {
 	if t.client == nil {
-		if !end.Lost && !t.cfg.Directory().Expected() {
+		if !end.Lost && !t.members.Expected() {
 			return nil, nil
 		}
 		t.leftOut = t.findSources(ctx)
@@ -83,7 +84,7 @@ const compareTimeout = 5 * time.Second
 // proven implements store.Config.ProvenLog. Records that no member vouches for stay as they are.
 func (t *tailFetcher) proven(ctx context.Context, from store.LogEnd) ([]byte, error) {
 	if t.client == nil {
-		if !t.cfg.Group.Controlled && !t.cfg.Directory().Expected() {
+		if !t.cfg.Group.Controlled && !t.members.Expected() {
 			return nil, nil
 		}
 		search, cancel := ctx, func() {}
@@ -110,8 +111,8 @@ func (t *tailFetcher) proven(ctx context.Context, from store.LogEnd) ([]byte, er
 
 // CheckStaticTail refuses the store of a static member if its log ends in zeros, so that the start repairs it from a peer. It must be
 // called before a master begins an epoch.
-func (c Config) CheckStaticTail(s *store.Store) error {
-	if c.Group.Controlled || !c.usesPeers() || !c.Directory().Expected() {
+func (c Config) CheckStaticTail(s *store.Store, members peerlog.Directory) error {
+	if c.Group.Controlled || !c.usesPeers() || !members.Expected() {
 		return nil
 	}
 	return c.checkTail(s)
