@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/clustersettings"
 	"github.com/quorate/quorate/internal/ops/settingschange"
+	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
 )
 
@@ -102,5 +103,9 @@ func (s *sharedSettings) agrees(row clustersettings.Row) bool {
 	case clustersettings.Down: // a former member, or one of the other replica group, which has its own faults
 		return !slices.ContainsFunc(s.members, func(n *cluster.Node) bool { return n.Addr() == row.Address })
 	}
-	return row.State == clustersettings.Differs && row.Reason == "" // the key is unset, and another broker waits for its restart
+	// Without a reason, the key is unset, and another broker waits for its restart. A retired replica group does not register, so it
+	// learns of a change that it has missed only when it returns.
+	return row.State == clustersettings.Differs && (row.Reason == "" || slices.ContainsFunc(s.groups, func(g *world) bool {
+		return g.name == row.Broker && g.mode.modes.allows(protocol.ScalingRetired)
+	}))
 }
