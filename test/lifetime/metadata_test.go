@@ -115,8 +115,15 @@ func deletionRefused(err error) bool {
 
 func (m *metadata) deleteTopic(*rand.Rand) bool {
 	m.stopConsumers()
-	began, existed := time.Now(), m.topics[churnTopic]
-	return m.recordDeletion(began, m.requestDeletion()) && existed
+	existed := m.topics[churnTopic]
+	unknown := existed && m.running.isUnknown(churnTopic)
+	began := time.Now()
+	err := m.requestDeletion()
+	if unknown && !deletionRefused(err) { // the manual leaves such a consumer to the operator
+		m.notef("%s is reset in %s, because the master did not know it", runningGroup, churnTopic)
+		maps.DeleteFunc(m.running.positions, func(at slot, _ int64) bool { return at.topic == churnTopic })
+	}
+	return m.recordDeletion(began, err) && existed
 }
 
 func (m *metadata) requestDeletion() error {

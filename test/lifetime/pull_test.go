@@ -29,6 +29,7 @@ type puller struct {
 var _ = register(func(w *world) []action {
 	running := &puller{world: w, group: runningGroup, positions: map[slot]int64{}, sentBack: w.effect("retry of a pulled message")}
 	restarting, away := &puller{world: w, group: restartingGroup}, &puller{world: w, group: awayGroup}
+	w.running = running
 	w.ledger.subscribe(runningGroup)
 	w.ledger.subscribe(restartingGroup)
 	audits := 0
@@ -62,6 +63,22 @@ func (p *puller) drain() {
 	if p.sentBack != nil {
 		p.consume(p.master(), admin.RetryPrefix+p.group, 0, nil)
 	}
+}
+
+// isUnknown reports whether the consumer has positions in a topic, although the master says that it has no offset there. A failover
+// can lose a group's first commit, and this consumer sends no heartbeats.
+func (p *puller) isUnknown(topic string) (unknown bool) {
+	for queue := range consumedTopics[topic] {
+		if _, ok := p.positions[slot{topic: topic, queue: queue}]; !ok {
+			continue
+		}
+		query := &protocol.QueryConsumerOffsetRequest{ConsumerGroup: p.group, Topic: topic, QueueID: queue, SetZeroIfNotFound: new(false)}
+		_, err := p.callFrom(p.operator, p.master(), query, nil, nil)
+		if unknown = admin.Is(err, protocol.QueryNotFound); !unknown {
+			break
+		}
+	}
+	return unknown
 }
 
 // consume reads a queue to its end at one server, commits, and reports whether it received anything. With r, it sends some

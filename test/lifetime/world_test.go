@@ -101,6 +101,7 @@ type world struct {
 	inspected int32 // the epoch for which onElected ran last
 
 	quotas  *quotas
+	running *puller
 	mode    *mode
 	storage *storage // nil in a run without a bucket
 
