@@ -93,7 +93,12 @@ func (w *world) partition(r *rand.Rand, n *cluster.Node, others []string, cut fu
 // meets a master that has not noticed yet, which independent steps seldom achieve.
 func (w *world) isolateMaster(r *rand.Rand, topic string) bool {
 	w.awaitClients()
-	return w.settle() && w.send(w.master(), w.ledger.add(topic)) == nil && w.partition(r, w.member(w.master()), w.hosts(), w.Net.Cut)
+	if !w.settle() || w.send(w.master(), w.ledger.add(topic)) != nil || !w.partition(r, w.member(w.master()), w.hosts(), w.Net.Cut) {
+		return false
+	}
+	// A broker that has just handed over forwards requests, and they reach its successor when the partition ends.
+	state, err := w.haState(w.master())
+	return err == nil && state.Epoch > 0
 }
 
 // awaitSuccessor reports whether a master was elected after old.
