@@ -2,11 +2,13 @@ package lifetime
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/ops/mirror"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/test/cluster"
@@ -67,12 +69,21 @@ func (s *secondSite) cutOverWithout(stopped []*cluster.Node) bool {
 	return s.settle()
 }
 
+// joinedRetired reports whether a broker has joined a replica group that was already retired. It is registered for some seconds, so
+// an election in that time makes the NameServers record the group again.
+func joinedRetired(n *cluster.Node) bool { return strings.Contains(n.Log(), "from=open to=retired") }
+
 // releaseRetired follows the manual for a replica group that the source has retired.
 func (s *secondSite) releaseRetired() {
 	s.persist("finish the retirement", func() error {
 		progress, err := s.admin.FinishRetirement(s.Context(), s.name)
 		if err == nil && (progress.Leaving || progress.State != protocol.ScalingRetired) {
 			err = fmt.Errorf("%s has not left", s.name)
+		}
+		if err != nil && strings.Contains(err.Error(), "may have unread messages") && slices.ContainsFunc(s.members, joinedRetired) {
+			err = errors.Join(err, s.operate("delete the NameServers' record of "+s.name, func(ctx context.Context) error {
+				return s.admin.DeleteKV(ctx, inventory.Namespace, s.name)
+			}))
 		}
 		return err
 	})
