@@ -52,6 +52,11 @@ func (e *entry) String() string {
 	return fmt.Sprintf("%s (topic %s, sent at %s, CommitLog offset %d)", e.id, e.topic, clock(e.sent), e.logOffset)
 }
 
+// hasEarlierCopy reports whether consumers have found the record of an attempt before the acknowledged one.
+func (e *entry) hasEarlierCopy() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(e.stored)), func(offset int64) bool { return offset < e.logOffset })
+}
+
 // slot is a position in a queue.
 type slot struct {
 	topic  string

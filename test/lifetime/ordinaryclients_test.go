@@ -253,7 +253,7 @@ func (c *consumer) checkMove(from slot, to int64, by string) {
 	var last *entry
 	c.ledger.update(func() {
 		for at := from; at.offset < to; at.offset++ {
-			if e := c.ledger.slots[at]; e != nil {
+			if e := c.ledger.slots[at]; e != nil && !e.hasEarlierCopy() { // that copy may expire without the acknowledged one
 				last = e
 			}
 		}
