@@ -35,6 +35,9 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 			leftOut[key] = errKey
 			continue
 		}
+		if onlyAhead && topic == names.PopPublished { // it vouches for all offsets, and raiseOffset may hold some back
+			continue
+		}
 		for id, offset := range offsets {
 			if id < 0 || id >= queueIDMax {
 				leftOut[key] = fmt.Errorf("queue id %d is outside the range 0 to %d", id, queueIDMax-1)

@@ -33,6 +33,18 @@ func TestLowerOffsetsWithoutAPublishedMarkClearTheLocalOne(t *testing.T) {
 	}
 }
 
+// A copy can reach a replica after its master has stepped down. With the master's mark, an offset that was held back would look like
+// a reset, and POP would repeat acknowledged messages.
+func TestAPartialCopyLeavesOutThePublishedMark(t *testing.T) {
+	table, _ := newTable(t)
+	table.ReturnTo("g", "T", 0, 3)
+	table.Set(names.ReviveGroup, names.PopPublished, 0, 0)
+	_, err := table.Adopt([]byte(`{"offsetTable":{"T@g":{0:5},"`+names.PopPublished+"@"+names.ReviveGroup+`":{0:9}}}`), true)
+	require.NoError(t, err)
+	require.EqualValues(t, 3, table.Query("g", "T", 0))
+	require.Zero(t, table.Query(names.ReviveGroup, names.PopPublished, 0))
+}
+
 func TestReplicaIsCheckedOnlyIfItsMasterIs(t *testing.T) {
 	master, _ := newTable(t)
 	master.SetChecked(true)
