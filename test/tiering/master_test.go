@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -131,5 +132,29 @@ func TestAPromotedReplicaKeepsTheFilesThatOnlyTheBucketLists(t *testing.T) {
 		s.promote(replica)
 		s.age(0)
 		require.Equal(t, ids, s.read("A", 0))
+	})
+}
+
+// The last manifest of such a listing may be an old one. Continuing from it could undo changes of the archive's catalog.
+func TestANewMasterIgnoresAListingThatBreaksOff(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		const claimed = "writing to tiered storage"
+		s := controlled(rig, nil)
+		s.sendMany("T", "a", 1)
+		s.awaitBackup()
+		s.inject(func(_ context.Context, c membucket.Call) error {
+			if c.Method == "list" && c.Name == backupformat.ManifestDir {
+				return c.Truncate(1)
+			}
+			return c.Do()
+		})
+		s.failOverToNewReplica()
+		s.awaitError(io.ErrUnexpectedEOF.Error())
+		require.NotContains(t, s.master.Log(), claimed)
+
+		s.inject(nil)
+		s.awaitBackup()
+		require.Contains(t, s.master.Log(), claimed)
+		s.requireIntact()
 	})
 }

@@ -183,6 +183,9 @@ func (m *term) hasEpochOf(last *backupformat.Manifest) bool {
 // newestManifest skips damaged ones, which this master's first manifest replaces. It returns nil if the prefix is unused.
 func (m *term) newestManifest(ctx context.Context) (last *backupformat.Manifest, err error) {
 	all, err := backupformat.Manifests(ctx, m.bucket)
+	if err != nil {
+		return nil, err
+	}
 	for _, o := range slices.Backward(all) {
 		if last, err = backupformat.ReadManifest(ctx, m.bucket, o); !errors.Is(err, backupformat.ErrDamaged) {
 			return last, err
