@@ -24,18 +24,18 @@ func (t *Table) Adopt(content []byte, onlyAhead bool) (leftOut map[string]error,
 		return nil, fmt.Errorf("parse the peer's consumer offsets: %w", err)
 	}
 	leftOut = map[string]error{}
-	if !onlyAhead && !c.Checked {
+	const mark = names.PopPublished + "@" + names.ReviveGroup
+	if onlyAhead {
+		delete(c.OffsetTable, mark) // it vouches for all offsets, and raiseOffset may hold some back
+	} else if !c.Checked {
 		t.SetChecked(false) // before the offsets change, because Persist may run meanwhile
 	}
 	// The local mark would make a lower offset look like a reset, although this master may only lag behind the POP cursor.
-	staleMark := !onlyAhead && c.OffsetTable[names.PopPublished+"@"+names.ReviveGroup] == nil && t.Query(names.ReviveGroup, names.PopPublished, 0) > 0
+	staleMark := !onlyAhead && c.OffsetTable[mark] == nil && t.Query(names.ReviveGroup, names.PopPublished, 0) > 0
 	for key, offsets := range c.OffsetTable {
 		topic, group, ok := strings.Cut(key, "@")
 		if !ok {
 			leftOut[key] = errKey
-			continue
-		}
-		if onlyAhead && topic == names.PopPublished { // it vouches for all offsets, and raiseOffset may hold some back
 			continue
 		}
 		for id, offset := range offsets {
