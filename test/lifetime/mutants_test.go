@@ -60,7 +60,7 @@ var growingMutants = map[string]edit{
 	"retirement awaits delays":   {"broker/internal/control/scaling/waits.go", "if delayed > 0 {", "if delayed < 0 {"},
 	"retirement awaits backlogs": {"broker/internal/control/scaling/waits.go", "waits = append(waits, k.lagWaits(groups, c.Name, k.ends(c))...)", ""},
 	"retirement awaits commits":  {"broker/internal/control/scaling/waits.go", "case n > 0:", "case n < 0:"},
-	"pause awaits consumers":     {"broker/internal/control/scaling/pause.go", "(p.Reverted || k.caughtUp(next, online, name, c))", "true"},
+	"pause awaits consumers":     {"broker/internal/control/scaling/pause.go", "(p.Reverted || k.caughtUp(", "(true || k.caughtUp("},
 	"pause awaits routes":        {"broker/internal/control/scaling/state.go", "routeLifetime = 40 * time.Second", "routeLifetime = time.Second"},
 	"pause awaits other groups":  {"broker/internal/control/scaling/pause.go", "!paused || p.Ready && peer.status.Replicated {", "!paused || p.Ready || true {"},
 }
