@@ -137,7 +137,7 @@ func (o opener[B]) build(ctx context.Context) (b B, err error) {
 	if err := o.checkTablesCopied(); err != nil {
 		return b, err
 	}
-	tail := &tailFetcher{cfg: o.Config, members: o.Directory(), link: o.builder, logger: o.logger}
+	tail := &tailFetcher{cfg: o.Config, link: o.builder, logger: o.logger}
 	defer tail.close()
 	options := Options{Store: tail.storeConfig(ctx), Logger: o.logger}
 	if b, err = o.builder.Build(options); o.repairsRecords(err) {

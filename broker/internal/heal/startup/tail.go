@@ -18,11 +18,11 @@ import (
 // master for its log, so they would otherwise truncate acknowledged records. It waits for no replica, because none may ever return.
 // Any member that has crashed also uses it to compare its last records, whose checksums were not written yet.
 type tailFetcher struct {
-	cfg     Config
-	members peerlog.Directory
-	link    connector
-	logger  *slog.Logger
+	cfg    Config
+	link   connector
+	logger *slog.Logger
 
+	members peerlog.Directory
 	client  *remoting.Client // nil until the members are asked
 	sources []*peerlog.Source
 	leftOut error // why any member is not among them
@@ -40,6 +40,7 @@ func (t *tailFetcher) storeConfig(ctx context.Context) store.Config {
 	if !t.cfg.usesPeers() {
 		return s
 	}
+	t.members = t.cfg.Directory()
 	s.ProvenLog = func(from store.LogEnd) ([]byte, error) { return t.proven(ctx, from) }
 	if t.cfg.StaticMaster {
 		s.ContinueLog = func(end store.LogEnd) ([]byte, error) { return t.fetch(ctx, end) }
