@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/clusterauth"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/lifecycle"
 	"github.com/quorate/quorate/protocol"
 )
@@ -113,14 +114,14 @@ func (c *Client) awaitRenewals(ctx context.Context, r KeyRotation, servers []Ser
 		case !errors.Is(err, errFormerKey):
 			return err
 		case late && r.Force:
-			r.Progress("warning: disconnecting the peers that use the old key: " + strings.ReplaceAll(err.Error(), "\n", "; "))
+			r.Progress("warning: disconnecting the peers that use the old key: " + condition.OneLine(err))
 			return nil
 		case late:
 			return fmt.Errorf("%w\ncopy %s to these peers, such as a console, a proxy that is not listed or a retired broker, or lock them out with --force", err, r.KeyFile)
 		case !reported && time.Since(began) > renewalsExpected:
 			reported = true
 			r.Progress("waiting for peers to use the new key; the connections of a lost host close within two minutes: " +
-				strings.ReplaceAll(err.Error(), "\n", "; "))
+				condition.OneLine(err))
 		}
 		if !lifecycle.Sleep(ctx, maintenancePoll) {
 			return context.Cause(ctx)

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/cmd/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/buildinfo"
+	"github.com/quorate/quorate/internal/condition"
 	"github.com/quorate/quorate/internal/handlers/diagnostics"
 	"github.com/quorate/quorate/protocol"
 	"github.com/quorate/quorate/remoting"
@@ -53,7 +54,7 @@ func (b *bundle) add(name string, content []byte, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if err != nil {
-		b.missing = append(b.missing, name+": "+strings.ReplaceAll(err.Error(), "\n", "; "))
+		b.missing = append(b.missing, name+": "+condition.OneLine(err))
 		return
 	}
 	b.files[name] = content
