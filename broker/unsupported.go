@@ -1,12 +1,10 @@
 package broker
 
 import (
-	"cmp"
 	"errors"
 
 	"github.com/quorate/quorate/broker/internal/heal/unsupported"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
-	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store"
 )
 
@@ -43,6 +41,6 @@ func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
 
 // survey returns the check for unsupported state that a start runs on a store.
 func (c Config) survey(files store.Config) unsupported.Store {
-	files.FS = cmp.Or(files.FS, vfs.OS())
+	files.FS = c.files()
 	return unsupported.Store{Config: files, Settings: c.Unbound, Ignore: c.IgnoreUnsupportedState}
 }
