@@ -475,10 +475,12 @@ func (g rejoinGroup) births(id int, dir string) map[string]time.Time {
 }
 
 // Every file of a store is damaged in turn. The member must come back by itself, and a rejoin must leave nothing of the old store behind.
+//
+// Each stop exports a timer log and a timer wheel, which the disk keeps in memory at their full size. The wheels alone take 1.7 GB.
+// The test therefore runs alone: beside that heap, the garbage of parallel tests would grow to several times as much.
 func TestAnyGarbledFileHeals(t *testing.T) {
-	t.Parallel()
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		g := newRejoinGroup(t, rig, 3, cluster.Keys{"enableLmq": "true", "enableMultiDispatch": "true"})
+		g := newRejoinGroup(t, rig, 3, cluster.Keys{"enableLmq": "true", "enableMultiDispatch": "true", "mappedFileSizeTimerLog": "5200"})
 		g.OK(g.SendTo(0, "T", "timer", "TIMER_DELAY_SEC\x0186400\x02"))
 		g.OK(g.SendTo(0, "T", "delayed", "DELAY\x011\x02"))
 		g.OK(g.SendTo(0, "T", "lmq", "INNER_MULTI_DISPATCH\x01%LMQ%a\x02"))
