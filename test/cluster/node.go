@@ -76,7 +76,8 @@ type place struct {
 // keys say otherwise.
 func (c *Cluster) NewBroker(name string, keys Keys) *Node {
 	n := c.newNode(broker, name, merged(Keys{
-		"mappedFileSizeCommitLog": "1048576", "mappedFileSizeConsumeQueue": "20000", "maxHashSlotNum": "1000", "maxIndexNum": "4000",
+		"mappedFileSizeCommitLog": "1048576", "mappedFileSizeTimerLog": "1048576", "mappedFileSizeConsumeQueue": "20000",
+		"maxHashSlotNum": "1000", "maxIndexNum": "4000",
 		"passOnMillis": "0", // a stopping master does not wait for its clients to leave
 	}, keys))
 	if c.mode == FakeTime {

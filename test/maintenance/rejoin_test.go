@@ -476,11 +476,11 @@ func (g rejoinGroup) births(id int, dir string) map[string]time.Time {
 
 // Every file of a store is damaged in turn. The member must come back by itself, and a rejoin must leave nothing of the old store behind.
 //
-// Each stop exports a timer log and a timer wheel, which the disk keeps in memory at their full size. The wheels alone take 1.7 GB.
-// The test therefore runs alone: beside that heap, the garbage of parallel tests would grow to several times as much.
+// Each stop exports a timer wheel of a fixed size, and the in-memory disk keeps all of them: 1.7 GB. The test runs alone, because
+// a large heap delays garbage collection for parallel tests.
 func TestAnyGarbledFileHeals(t *testing.T) {
 	cluster.Run(t, cluster.FakeTime, func(t *testing.T, rig *cluster.Cluster) {
-		g := newRejoinGroup(t, rig, 3, cluster.Keys{"enableLmq": "true", "enableMultiDispatch": "true", "mappedFileSizeTimerLog": "5200"})
+		g := newRejoinGroup(t, rig, 3, cluster.Keys{"enableLmq": "true", "enableMultiDispatch": "true"})
 		g.OK(g.SendTo(0, "T", "timer", "TIMER_DELAY_SEC\x0186400\x02"))
 		g.OK(g.SendTo(0, "T", "delayed", "DELAY\x011\x02"))
 		g.OK(g.SendTo(0, "T", "lmq", "INNER_MULTI_DISPATCH\x01%LMQ%a\x02"))
