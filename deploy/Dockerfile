@@ -1,6 +1,6 @@
 # Build from the repository root:
 #   docker build -f deploy/Dockerfile --build-arg COMMIT=$(git rev-parse HEAD) -t quorate:local .
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

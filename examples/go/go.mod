@@ -1,6 +1,6 @@
 module github.com/quorate/quorate/examples/go
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/apache/rocketmq-client-go/v2 v2.1.2
