@@ -69,6 +69,15 @@ func TestHelpCallsAReplicaGroupThat(t *testing.T) {
 	}
 }
 
+// pflag prints [=true|false] after its own boolean flags, which is wrong for those that take their value as the next word.
+func TestHelpListsBooleanFlagsWithoutValues(t *testing.T) {
+	for _, cmd := range visibleCommands(fullRoot()) {
+		code, help, _ := command(t, append(strings.Fields(cmd.CommandPath())[1:], "--help")...)
+		require.Equal(t, cli.ExitOK, code, cmd.CommandPath())
+		require.NotContains(t, help, "[=true|false]", cmd.CommandPath())
+	}
+}
+
 func TestVersionFlagMatchesVersionCommand(t *testing.T) {
 	code, flag, _ := command(t, "--version")
 	_, want, _ := command(t, "version")

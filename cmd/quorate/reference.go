@@ -50,6 +50,7 @@ func cliReference(root *cobra.Command) string {
 func connectionFlags() *pflag.FlagSet {
 	cmd := &cobra.Command{}
 	cli.AddTargetFlag(cmd)
+	cli.Unify(cmd)
 	return cmd.PersistentFlags()
 }
 

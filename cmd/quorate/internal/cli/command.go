@@ -20,6 +20,11 @@ func SetUpRoot(root *cobra.Command) {
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return Usagef("%s (%s --help lists the flags)", flagText(err), cmd.CommandPath())
 	})
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		cmd.Flags().VisitAll(useParsers) // cobra adds --help and its own commands after Unify
+		return usage(cmd)
+	})
 	root.PersistentFlags().StringP("output", "o", "table", "output format: table or json")
 }
 

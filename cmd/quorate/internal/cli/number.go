@@ -44,11 +44,18 @@ func (v parsedValue) Set(text string) error {
 	if err != nil {
 		return err
 	}
-	return v.Value.Set(plain)
+	// The text is well formed now, so only a number that is too large or too small fails. pflag's error does not say that.
+	if v.Value.Set(plain) != nil {
+		return &strconv.NumError{Func: "Set", Num: text, Err: strconv.ErrRange}
+	}
+	return nil
 }
 
-// useParsers gives an integer, size or duration flag its parser.
+// useParsers gives a boolean, integer, size or duration flag its parser, once.
 func useParsers(f *pflag.Flag) {
+	if _, done := f.Value.(parsedValue); done {
+		return
+	}
 	kind, parse := f.Value.Type(), units.ParseInteger
 	if unit := f.Annotations[sizeUnitKey]; unit != nil {
 		unitBytes, _ := strconv.ParseInt(unit[0], 10, 64) // MarkSize wrote it
@@ -59,6 +66,12 @@ func useParsers(f *pflag.Flag) {
 		return strconv.FormatInt(n, 10), err
 	}
 	switch {
+	case kind == "bool":
+		// The wrapper also keeps pflag from adding [=true|false] to the help, and from undoing an empty NoOptDefVal.
+		f.Value = parsedValue{f.Value, func(text string) (string, error) {
+			_, err := strconv.ParseBool(text)
+			return text, err
+		}}
 	case kind == "duration":
 		f.Value = parsedValue{f.Value, func(text string) (string, error) {
 			d, err := units.ParseDuration(text)

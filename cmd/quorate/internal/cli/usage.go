@@ -35,7 +35,7 @@ var ErrReported = errors.New("reported")
 // ErrDiffers is ErrReported with the exit status ExitDiffers.
 var ErrDiffers = errors.New("differences found")
 
-// flagText says what is wrong with a flag in a user's words: where a number is no number, pflag passes on strconv's.
+// flagText says what is wrong with a flag in a user's words: for a malformed value, the parsers return strconv's.
 func flagText(err error) string {
 	var invalid *pflag.InvalidValueError
 	var number *strconv.NumError

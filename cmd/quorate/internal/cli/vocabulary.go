@@ -27,6 +27,7 @@ func Unify(cmd *cobra.Command) {
 		addFlagSynonyms(flags, row)
 	}
 	flags.VisitAll(useParsers)
+	cmd.PersistentFlags().VisitAll(useParsers)
 }
 
 func addAliases(siblings []*cobra.Command, row []string) {
