@@ -6,7 +6,7 @@ export default [
   { ignores: ['src/api/schema.d.ts'] },
   js.configs.recommended,
   ...typescript.configs.strict,
-  hooks.configs['recommended-latest'],
+  hooks.configs.flat.recommended,
   {
     rules: {
       eqeqeq: ['error', 'smart'],
