@@ -84,7 +84,7 @@ race-core race-core-build: RACE_PACKAGES = ./store/... ./replication ./remoting 
 # All packages that own goroutines, and the rig's cluster scenarios.
 race race-build: RACE_PACKAGES = ./broker/... ./store/... ./test/cluster ./replication ./controller ./controller/consensus ./remoting ./proxy/... \
 	./namesrv ./client ./admin ./bench ./console/... ./internal/exporter ./internal/storage/journal ./internal/lifecycle ./internal/nameservers \
-	./internal/watermark ./internal/testkit/synctest
+	./internal/watermark
 
 # Also the wiring, the commands and the system tests. The simulators are one goroutine, and rules and formats start none.
 RACELESS := test/sim(/.*)?|test/(lifetime|release|scale)|ha|ha/group|controller/(lead|replicas)|message|protocol|namesrv/route|broker/advice|internal/(conf|conf/javakeys|fastjson|gen/.*|lint)
@@ -182,7 +182,7 @@ saturate: build
 $(UI)/node_modules/.package-lock.json: $(UI)/package-lock.json
 	cd $(UI) && npm ci
 
-# Regenerates the console's OpenAPI description, TypeScript types and embedded assets. Needs Node.js 20.19 or later.
+# Regenerates the console's OpenAPI description, TypeScript types and embedded assets. Needs Node.js 26.
 console: $(UI)/node_modules/.package-lock.json
 	$(GO) run ./console/internal/api/openapi > $(UI)/openapi.json
 	cd $(UI) && npm run --silent build

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/membucket"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

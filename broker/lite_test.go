@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -12,7 +13,6 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/names"
 	"github.com/quorate/quorate/internal/testkit/poptest"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

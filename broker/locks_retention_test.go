@@ -3,11 +3,10 @@ package broker_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // A checkpoint waits for replicas, and other messages may fill its file meanwhile.

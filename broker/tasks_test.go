@@ -6,11 +6,10 @@ import (
 	"log/slog"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestFailedRoleTaskIsLoggedAndRestartedAlone(t *testing.T) {

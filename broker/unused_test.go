@@ -2,10 +2,10 @@ package broker_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/protocol"
 )

@@ -5,11 +5,11 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/testkit/trunktest"
 	"github.com/quorate/quorate/internal/wire/trunk"
 	"github.com/quorate/quorate/protocol"

@@ -2,11 +2,10 @@ package proxy
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // takePolls returns the number of polls since the last call.

@@ -6,11 +6,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestKeyIndexIsSyncedRarelyUnderTrafficAndRecovered(t *testing.T) {

@@ -3,11 +3,11 @@ package store_test
 import (
 	"log/slog"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/damage"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/store/segment"
 )

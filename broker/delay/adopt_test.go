@@ -4,11 +4,11 @@ import (
 	"log/slog"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/internal/testkit/memlog"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // scriptedFiles has each write first run the next function that waits in before, if there is one.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -11,7 +12,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/limit"
 	"github.com/quorate/quorate/broker/internal/parked"
 	"github.com/quorate/quorate/broker/internal/testkit/memlog"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestReadErrorNeverSkipsDelayedMessage(t *testing.T) {

@@ -7,13 +7,13 @@ import (
 	"os"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/internal/testkit/memlog"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/message"
 )
 

@@ -10,12 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

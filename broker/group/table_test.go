@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/internal/testkit/memlog"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func open(t testing.TB, files Files, live Reloadable) *Table {

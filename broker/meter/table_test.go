@@ -3,11 +3,10 @@ package meter
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestRatesFollowTheLastSecondsAndMinute(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,6 @@ import (
 	"github.com/quorate/quorate/broker/internal/state/paging"
 	"github.com/quorate/quorate/broker/internal/testkit/memlog"
 	"github.com/quorate/quorate/internal/fastjson"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/watermark"
 )
 

@@ -3,11 +3,11 @@ package write_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/write"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/replication"
 	"github.com/quorate/quorate/store"
 )

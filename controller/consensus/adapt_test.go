@@ -5,13 +5,12 @@ import (
 	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func headerOf(p Peer) raft.RPCHeader {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -19,7 +20,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/quorate/quorate/internal/testkit/memnet"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

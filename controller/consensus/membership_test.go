@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,7 +25,6 @@ import (
 
 	"github.com/quorate/quorate/internal/sys/ports"
 	"github.com/quorate/quorate/internal/testkit/memnet"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestParsePeersNamesWhatIsThereTwice(t *testing.T) {

@@ -14,13 +14,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/sys/ports"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // recoverAs does what an operator does at the directory of a member that is stopped.

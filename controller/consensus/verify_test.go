@@ -4,12 +4,12 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/testkit/memnet"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // newSpreadCluster is newVirtualCluster with the default timeouts and a host for each node, so that links can fail alone.

@@ -9,11 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func keyOf(letter rune) string { return strings.Repeat(string(letter), 2*keyCharsMin) }

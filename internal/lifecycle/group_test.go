@@ -8,9 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func newGroup() *Group { return &Group{Logger: slog.New(slog.DiscardHandler)} }

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/lifecycle"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestSlowMutexAdmitsOneAtATimeOnFakeTime(t *testing.T) {

@@ -2,11 +2,10 @@ package lifecycle
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestPollsShareTheirWakeUps(t *testing.T) {

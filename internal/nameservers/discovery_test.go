@@ -9,12 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestAddressServerURL(t *testing.T) {

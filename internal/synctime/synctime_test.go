@@ -3,11 +3,10 @@ package synctime
 import (
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestOnlyARowOfSlowFsyncsIsSustained(t *testing.T) {

@@ -5,11 +5,10 @@ import (
 	"io/fs"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func diskWithFile(t *testing.T) *Crashable {

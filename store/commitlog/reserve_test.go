@@ -2,10 +2,10 @@ package commitlog_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/store/commitlog"
 )

@@ -19,6 +19,7 @@ import (
 	"net"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -26,7 +27,6 @@ import (
 	"github.com/quorate/quorate/admin"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/memnet"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/testkit/wait"
 	"github.com/quorate/quorate/remoting"
 )

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/broker/event"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/internal/vfs"
 	"github.com/quorate/quorate/test/cluster"
 )

@@ -2,11 +2,10 @@ package soak
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestLedgerReportsViolations(t *testing.T) {

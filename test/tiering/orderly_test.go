@@ -2,12 +2,12 @@ package tiering
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/testkit/poptest"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 	"github.com/quorate/quorate/test/cluster"
 )
 

@@ -6,12 +6,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/condition"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 const day = 24 * time.Hour

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 var twoSeconds = Lifetime{Min: 2 * time.Second}

@@ -3,11 +3,10 @@ package login
 import (
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // failed makes 1,000 failing attempts and returns how many were allowed.

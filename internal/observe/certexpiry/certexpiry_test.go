@@ -5,11 +5,10 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 type sourceFunc func() time.Time

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/observe/ratelog"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestLasting(t *testing.T) {

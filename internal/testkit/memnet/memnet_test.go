@@ -7,12 +7,12 @@ import (
 	"net"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/testkit/memnet"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // connected returns both ends of a connection from host a to host b.

@@ -3,11 +3,10 @@ package messaging
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 type flushCounter struct{ atomic.Int32 }

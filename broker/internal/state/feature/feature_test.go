@@ -2,12 +2,12 @@ package feature
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/ha"
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 func TestOlderReplicaWithholdsFeaturesUntilUpgradedOrRemoved(t *testing.T) {

@@ -4,9 +4,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/quorate/quorate/internal/testkit/synctest"
 )
 
 // timeout(1) signals the process and then its group: that is one wish to stop, not the order to leave at once.

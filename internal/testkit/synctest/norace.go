@@ -1,5 +1,0 @@
-//go:build !race
-
-package synctest
-
-func enterBubble() (leave func()) { return func() {} }
