@@ -20,11 +20,8 @@ type option struct {
 
 // hostOf returns the host of a member's advertised address.
 func hostOf(g *replicas.Group, id ha.BrokerID) string {
-	addr := g.Address(id)
-	if i := strings.LastIndexByte(addr, ':'); i >= 0 {
-		return addr[:i]
-	}
-	return addr
+	host, _, _ := strings.CutLast(g.Address(id), ":")
+	return host
 }
 
 // mastersByHost counts a group without a master for the host of its last one. An election thus frees no place that its winner may

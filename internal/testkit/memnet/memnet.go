@@ -190,10 +190,8 @@ func (n *Network) reset(match func(direction) bool) {
 }
 
 func host(addr string) string {
-	if i := strings.LastIndexByte(addr, ':'); i >= 0 {
-		return addr[:i]
-	}
-	return addr
+	name, _, _ := strings.CutLast(addr, ":")
+	return name
 }
 
 type listener struct {
