@@ -36,7 +36,7 @@ func TestMirrorMovesADLedgerCluster(t *testing.T) {
 		for i := range peers {
 			stops = append(stops, startMirrorSource(t, javapeer.V5, nameServer, map[string]string{
 				"enableDLegerCommitLog": "true", "dLegerGroup": "broker-fixture", "dLegerPeers": strings.Join(peers, ";"), "dLegerSelfId": fmt.Sprint("n", i),
-				"preferredLeaderId": "n0", "timerWheelEnable": "true",
+				"timerWheelEnable": "true",
 			}))
 		}
 		return func() {
