@@ -173,7 +173,7 @@ func mqadmin(t *testing.T, peer *javapeer.Peer, nameServer string, commands ...s
 	defer cancel()
 	peer = javaProgram(t, peer.Version, "Admin")
 	script := strings.Repeat("topicList -n "+nameServer+"\n", adminWarmUp) + strings.Join(commands, "\n") + "\n"
-	out, err := peer.Run(ctx, t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, strings.ReplaceAll(script, " ", "\t"))
+	out, err := peer.Run(ctx, t.TempDir(), "Admin", nil, strings.ReplaceAll(script, " ", "\t"))
 	require.NoError(t, err)
 	printed := splitAdmin(out)
 	for i := range commands {

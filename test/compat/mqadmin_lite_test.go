@@ -44,7 +44,7 @@ func TestMQAdminLiteCommands(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	out, err := peer.Run(ctx, t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, strings.ReplaceAll(stdin, " ", "\t"))
+	out, err := peer.Run(ctx, t.TempDir(), "Admin", nil, strings.ReplaceAll(stdin, " ", "\t"))
 	require.NoError(t, err)
 	printed := splitAdmin(out)
 	for i, c := range liteAdminCommands {

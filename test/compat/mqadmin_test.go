@@ -243,7 +243,7 @@ func runAdmin(t *testing.T, peer *javapeer.Peer, values map[string]string, comma
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	out, err := peer.Run(ctx, t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, stdin.String())
+	out, err := peer.Run(ctx, t.TempDir(), "Admin", nil, stdin.String())
 	require.NoError(t, err)
 	printed := splitAdmin(out)
 	for i, cmd := range commands {
@@ -284,7 +284,7 @@ func TestEveryMQAdminCommandIsRunOrExplained(t *testing.T) {
 	peer := javaProgram(t, javapeer.V5, "Admin")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	out, err := peer.Run(ctx, t.TempDir(), "Admin", []string{"-Djava.security.manager=allow"}, "\n")
+	out, err := peer.Run(ctx, t.TempDir(), "Admin", nil, "\n")
 	require.NoError(t, err)
 	run := map[string]bool{}
 	for _, cmd := range adminCommands {

@@ -118,7 +118,7 @@ func (c *securedCluster) compareSignedAdmins(t *testing.T, home string) {
 			stdin.WriteString(strings.Join(words, "\t") + "\n")
 		}
 	}
-	out, err := peer.Run(t.Context(), home, "Admin", []string{"-Djava.security.manager=allow", "-Drocketmq.home.dir=" + home}, stdin.String())
+	out, err := peer.Run(t.Context(), home, "Admin", []string{"-Drocketmq.home.dir=" + home}, stdin.String())
 	require.NoError(t, err)
 	printed := splitAdmin(out)
 	lines := func(text string) []string { return slices.Sorted(strings.Lines(strings.TrimSpace(text) + "\n")) }

@@ -27,6 +27,7 @@ func TestSpringBootStarter(t *testing.T) {
 	jars := installSDK(t, []string{"spring/pom.xml"}, "mvn", "-q", "-B", "dependency:copy-dependencies") + "/target/dependency/*"
 	home := t.TempDir()
 	_, err := process.Run(exec.CommandContext(t.Context(), "javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none",
+		"--release", "17", // the starter's Spring 5.3 cannot scan the class files of Java 25
 		"-cp", jars, "-d", home, "spring/Shop.java"))
 	require.NoError(t, err)
 	c := startCluster(t, map[string]string{

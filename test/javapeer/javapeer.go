@@ -28,10 +28,11 @@ const (
 //go:embed pom-5.5.0.xml pom-4.9.7.xml
 var poms embed.FS
 
-// access opens what the store reaches for by reflection on JDK 17.
+// access allows what RocketMQ and its libraries use: the JDK's internals, sun.misc.Unsafe and native code.
 var access = []string{
 	"--add-exports=java.base/jdk.internal.ref=ALL-UNNAMED", "--add-opens=java.base/java.nio=ALL-UNNAMED",
 	"--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "--add-opens=java.base/java.lang=ALL-UNNAMED",
+	"--sun-misc-unsafe-memory-access=allow", "--enable-native-access=ALL-UNNAMED",
 }
 
 // Small heaps and the first compiler tier: a test's server starts faster and lives briefly.

@@ -1,10 +1,19 @@
 import java.io.BufferedReader;
 import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.lang.classfile.ClassFile;
+import java.lang.classfile.ClassTransform;
+import java.lang.classfile.CodeBuilder;
+import java.lang.classfile.CodeElement;
+import java.lang.classfile.instruction.InvokeInstruction;
+import java.lang.constant.ClassDesc;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
 import java.nio.charset.StandardCharsets;
-import java.security.Permission;
-import org.apache.rocketmq.tools.command.MQAdminStartup;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /**
  * Runs mqadmin commands one after the other in one JVM: a start costs a second or two, a command a fraction of it.
@@ -12,7 +21,7 @@ import org.apache.rocketmq.tools.command.MQAdminStartup;
  * command printed on both streams, and "END n STATUS MILLIS". A command that calls System.exit ends only itself.
  */
 public class Admin {
-    private static final class Exit extends SecurityException {
+    private static final class Exit extends RuntimeException {
         private final int status;
 
         Exit(int status) {
@@ -20,30 +29,49 @@ public class Admin {
         }
     }
 
-    @SuppressWarnings("removal") // the only way to catch exit() in the JDKs these versions of RocketMQ support
-    private static final class NoExit extends SecurityManager {
-        @Override
-        public void checkPermission(Permission permission) {
-        }
+    /** Replaces System.exit in mqadmin's classes. */
+    public static void exit(int status) {
+        throw new Exit(status);
+    }
 
+    /** Loads mqadmin and its option parser, and redirects their calls of System.exit to Admin.exit. */
+    private static final class NoExitLoader extends ClassLoader {
         @Override
-        public void checkPermission(Permission permission, Object context) {
-        }
-
-        @Override
-        public void checkExit(int status) {
-            for (StackTraceElement frame : Thread.currentThread().getStackTrace()) {
-                if (frame.getClassName().equals("Admin") && frame.getMethodName().equals("finish")) {
-                    return;
-                }
+        protected synchronized Class<?> loadClass(String name, boolean resolve) throws ClassNotFoundException {
+            if (!name.startsWith("org.apache.rocketmq.tools.") && !name.startsWith("org.apache.rocketmq.srvutil.")) {
+                return super.loadClass(name, resolve);
             }
-            throw new Exit(status);
+            Class<?> loaded = findLoadedClass(name);
+            return loaded != null ? loaded : findClass(name);
+        }
+
+        @Override
+        protected Class<?> findClass(String name) throws ClassNotFoundException {
+            try (InputStream in = getResourceAsStream(name.replace('.', '/') + ".class")) {
+                if (in == null) {
+                    throw new ClassNotFoundException(name);
+                }
+                ClassFile files = ClassFile.of();
+                byte[] code = files.transformClass(files.parse(in.readAllBytes()), ClassTransform.transformingMethodBodies(NoExitLoader::redirect));
+                return defineClass(name, code, 0, code.length);
+            } catch (IOException e) {
+                throw new ClassNotFoundException(name, e);
+            }
+        }
+
+        private static void redirect(CodeBuilder code, CodeElement element) {
+            if (element instanceof InvokeInstruction call
+                && call.owner().asInternalName().equals("java/lang/System") && call.name().equalsString("exit")) {
+                code.invokestatic(ClassDesc.of("Admin"), "exit", call.typeSymbol());
+            } else {
+                code.with(element);
+            }
         }
     }
 
-    @SuppressWarnings("removal")
     public static void main(String[] args) throws Exception {
-        System.setSecurityManager(new NoExit());
+        Method mqadmin = new NoExitLoader().loadClass("org.apache.rocketmq.tools.command.MQAdminStartup")
+            .getMethod("main0", String[].class, RPCHook.class);
         PrintStream out = System.out;
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         int n = 0;
@@ -55,12 +83,14 @@ public class Admin {
             int status = 0;
             long began = System.nanoTime();
             try {
-                MQAdminStartup.main0(line.isEmpty() ? new String[0] : line.split("\t"), null);
-            } catch (Exit e) {
-                status = e.status;
-            } catch (Throwable e) {
-                status = 1;
-                e.printStackTrace(capture);
+                mqadmin.invoke(null, line.isEmpty() ? new String[0] : line.split("\t"), null);
+            } catch (InvocationTargetException e) {
+                if (e.getCause() instanceof Exit exit) {
+                    status = exit.status;
+                } else {
+                    status = 1;
+                    e.getCause().printStackTrace(capture);
+                }
             }
             capture.flush();
             out.println("BEGIN " + n);
@@ -69,10 +99,6 @@ public class Admin {
             out.println("END " + n + " " + status + " " + (System.nanoTime() - began) / 1000000);
             out.flush();
         }
-        finish();
-    }
-
-    private static void finish() {
         System.exit(0);
     }
 }
