@@ -79,7 +79,7 @@ func TestWaitingReceivesGetMessagesFromAnyBroker(t *testing.T) {
 	}
 	s.awaitMetric("grpc_receives", 21)
 	require.NoError(t, gone.conn.Close())
-	s.awaitMetric("grpc_clients", 1)
+	s.awaitMetric("grpc_receives", 20)
 	for i := range waiting {
 		s.send(fifo("b", strconv.Itoa(i))) // stored by b, while the receives name a
 	}
