@@ -110,8 +110,8 @@ func TestPeriodicWorkAndSingleChangesCostTheSameWithMoreTopics(t *testing.T) {
 		for _, topics := range []int{400, 4000} {
 			synctest.Test(t, func(t *testing.T) {
 				c := withTopics(t, topics, map[string]string{"tieredStoreUrl": "file://" + t.TempDir()})
-				step(c, "first")            // the first change after a start writes the whole table
-				time.Sleep(5 * time.Minute) // the first backup and its check
+				step(c, "first")                // the first change after a start writes the whole table
+				synctest.Sleep(5 * time.Minute) // the first backup and its check, and the work that is due at the last instant
 				before := allocated()
 				for i := range 4 {
 					step(c, fmt.Sprint("name", i))
