@@ -82,6 +82,7 @@ type ordinary struct {
 	setAside   bool                    // whether a store was rightly set aside
 	epoch      int32                   // of the last election that was checked
 	mayElect   bool                    // whether the current event has taken the master away
+	overdue    int                     // how many members had expired files before the current event
 	advice     []string                // what health reported about the configuration, before any event
 }
 

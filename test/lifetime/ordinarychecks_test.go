@@ -28,7 +28,8 @@ const (
 
 	// serviceTime is how long after the end of an event consumers may have to wait.
 	serviceTime = 15 * time.Second
-	// handOversMax is how many hand-overs for a full disk one event may cause: one for each other member.
+	// handOversMax is how many hand-overs for a full disk one event may cause: one for each other member. A member that
+	// still has expired files may take over once more, because deleting them gives it room again.
 	handOversMax = 2
 )
 
@@ -215,14 +216,29 @@ func (o *ordinary) checkElections() {
 		i := slices.IndexFunc(g.Elections, func(e protocol.Election) bool { return e.Epoch == epoch })
 		switch {
 		case i >= 0 && o.smallDisks && isDiskHandOver(g.Elections[i].Reason):
-			if handOvers++; handOvers > handOversMax && !o.mayElect {
+			if handOvers++; handOvers > handOversMax+o.overdue && !o.mayElect {
 				o.violate(electionRule, "one event has caused %d hand-overs: %+v", handOvers, g.Elections)
 			}
 		case !o.mayElect && (i >= 0 || epoch == g.Epoch): // a ballot that fails uses up an epoch too
 			o.violate(electionRule, "epoch %d has begun: %+v", epoch, g.Elections)
 		}
 	}
-	o.epoch, o.mayElect = g.Epoch, false
+	o.epoch, o.mayElect, o.overdue = g.Epoch, false, 0
+	for _, n := range o.members {
+		if o.hasExpiredFile(n) {
+			o.overdue++
+		}
+	}
+}
+
+// hasExpiredFile reports whether a member's first CommitLog file is full and has expired. Unacknowledged POP messages keep such a
+// file until the disk is nearly full.
+func (o *ordinary) hasExpiredFile(n *cluster.Node) bool {
+	s, err := o.haState(n.Addr())
+	require.NoError(o, err)
+	files, err := n.Disk.ReadDir(storeDir + "/commitlog")
+	require.NoError(o, err)
+	return logBegin(n)+logFileBytes < s.Durable && time.Since(files[0].ModTime)+time.Duration(o.skew.Load()) >= retentionTime
 }
 
 func isDiskHandOver(reason string) bool {
