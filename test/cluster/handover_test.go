@@ -250,6 +250,33 @@ func TestMasterHandsOverBeforeForcedDeletion(t *testing.T) {
 	})
 }
 
+func TestMemberThatDeletedExpiredFilesTakesOverAgain(t *testing.T) {
+	const diskBytes = 256 << 16 // the condition ends about five files below the limit
+	onWard(t, smallFiles(), func(t *testing.T, w *ward) {
+		for range 3 {
+			w.fillFiles()
+		}
+		first, others := w.master, w.replicas()
+		w.disks[first].FillTo(0.853, diskBytes)
+		w.master = w.awaitSuccessor()
+		w.staysMaster(w.master, 3*time.Second)
+		require.NotEqual(t, "0", w.logBegin(first))
+		require.Contains(t, w.conditions()[first], condition.ForcedDeletion, "deleting unexpired files makes no real room")
+
+		for _, n := range w.Nodes {
+			n.SetSkew(100 * time.Hour)
+		}
+		cluster.Wait(t, func() bool { return w.conditions()[first] == "" }, "the expired files make no room")
+		w.staysMaster(w.master, 3*time.Second)
+
+		w.fillFiles()
+		for _, id := range others {
+			w.disks[id].FillTo(0.89, 1<<30)
+		}
+		require.Equal(t, first, w.awaitSuccessor())
+	})
+}
+
 func TestMasterHandsOverToItsOnlyReplica(t *testing.T) {
 	onWard(t, smallFiles(), func(t *testing.T, w *ward) {
 		w.fillFiles()
