@@ -174,7 +174,11 @@ func (o *ordinary) freeDisks() bool {
 		if time.Now().After(deadline) {
 			n := o.members[slices.IndexFunc(o.members, full)]
 			runtime, _ := o.admin.Runtime(o.Context(), n.Addr()) // only for the message
-			o.violate(refusalRule, "the disk of %s stays %.0f%% full: %s; consumers: %s", n, 100*o.usedRatio(n), runtime["retentionBlockedReason"], result(err))
+			rule := refusalRule
+			if err != nil { // the disk is right to keep what the consumers cannot read
+				rule = deliveryRule
+			}
+			o.violate(rule, "the disk of %s stays %.0f%% full: %s; consumers: %s", n, 100*o.usedRatio(n), runtime["retentionBlockedReason"], result(err))
 		}
 	}
 	if refusal := o.diskRefusal.Swap(nil); refusal != nil && !o.failed() {
