@@ -99,6 +99,7 @@ func (in *inbound) fill() error {
 	in.compact()
 	in.awaitTurn()
 	if in.raw != nil {
+		in.c.yield()
 		if err := in.raw.Read(in.tryRead); err != nil {
 			return err
 		}

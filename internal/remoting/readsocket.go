@@ -34,6 +34,7 @@ func (c *Conn) readSocket() (err error) {
 				in.idle()
 				return false
 			}
+			c.yield()
 		}
 		err = ErrClosed
 		return true

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// turnTime is how long a reader serves a socket that is never empty before it lets the other connections have a turn after each read.
-	turnTime = 10 * time.Millisecond
+	// backlogTime is how long a socket may stay non-empty before it counts as having a backlog. Its reader then yields after each turnTime.
+	backlogTime, turnTime = 10 * time.Millisecond, time.Millisecond
 	// plausibleAge is believed without further evidence. It is far from any deadline.
 	plausibleAge = 100 * time.Millisecond
 	// shedRemark begins like RocketMQ's remarks for the same refusal, which applications search for.
@@ -33,7 +33,11 @@ type sender struct {
 	load  overload.Sender
 	clock overload.Clock
 	woke  time.Time // of a socket: the first read since it was last empty; zero while it is
+	turn  time.Time // when the reader has to yield
 
+	began   bool // it has sent
+	returns bool // it continues for a connection that was closed as swamped
+	overdue bool // the last read came after turn
 	mixed   bool // it also consumes, or sends one-way requests, which closing it would harm
 	swamped bool // it is not read any more, unless its socket is empty already
 	// pending counts the admitted sends that have no response yet. The reader subtracts one more when it stops, so that whoever
@@ -42,7 +46,7 @@ type sender struct {
 }
 
 // caughtUp notes that the socket is empty.
-func (s *sender) caughtUp() { s.woke, s.swamped = time.Time{}, false }
+func (s *sender) caughtUp() { s.woke, s.overdue, s.swamped = time.Time{}, false, false }
 
 // shedding is the state of a server that refuses sends under overload.
 type shedding struct {
@@ -50,21 +54,29 @@ type shedding struct {
 	counter *overload.Counter
 	timeout time.Duration
 
+	returning overload.Returning
+
 	probed atomic.Pointer[time.Time] // when the running probe of schedulerLag began; nil if none runs
 	lag    atomic.Int64              // what the last one has measured
 }
 
-// beginRead returns the time at which the reader serves its bytes. It yields if its socket has not been empty for a while, so that a quiet connection waits for
-// one read of each busy one, and not for a time slice of each.
-func (c *Conn) beginRead() (now time.Time) {
-	now = time.Now()
-	if c.sends.woke.IsZero() {
-		c.sends.woke = now
-	} else if c.end.server && now.Sub(c.sends.woke) > turnTime {
-		runtime.Gosched()
-		return time.Now()
+// beginRead returns the time at which the reader serves its bytes.
+func (c *Conn) beginRead() time.Time {
+	now, s := time.Now(), &c.sends
+	if s.woke.IsZero() {
+		s.woke, s.turn = now, now.Add(backlogTime)
 	}
+	s.overdue = c.end.server && now.After(s.turn)
 	return now
+}
+
+// yield runs before a further read. A backlog stays in its socket until the process has done its other work.
+func (c *Conn) yield() {
+	if s := &c.sends; s.overdue && !s.swamped {
+		c.in.park()
+		overload.Yield()
+		s.turn, s.overdue = time.Now().Add(turnTime), false
+	}
 }
 
 // shed refuses a send that would miss its deadline. It costs little, because it runs before the gate verifies a signature.
@@ -80,6 +92,10 @@ func (x *Exchange) shed() bool {
 		return false
 	}
 	timing := request.TimingOf(&x.Command)
+	if from := &c.sends; !from.began && !timing.Forwarded {
+		from.began = true
+		from.load, from.clock, from.returns = s.returning.Recall(c.remote.Addr(), x.Received)
+	}
 	send := overload.Send{Cost: overload.Cost(len(x.Command.Body)), Waited: c.waited(timing, x.Received), Timeout: s.timeout}
 	if timing.Left > 0 {
 		send.Timeout = timing.Left
@@ -103,6 +119,7 @@ func (x *Exchange) shed() bool {
 
 // closeSwamped returns once the admitted sends have their responses, and the connection is closed.
 func (c *Conn) closeSwamped() error {
+	c.end.shedding.returning.Remember(c.remote.Addr(), c.sends.load, c.sends.clock, time.Now())
 	c.endPending()
 	<-c.ctx.Done()
 	return errSwamped
@@ -128,6 +145,9 @@ func (c *Conn) waited(t request.Timing, now time.Time) time.Duration {
 	}
 	age := clock.Age(t.SentMillis, now, s.counter.Shedding(now))
 	busy := now.Sub(carrier.sends.woke)
+	if c.sends.returns && now.Sub(c.born) < s.timeout {
+		busy += s.timeout // its sends have also waited for the former connection
+	}
 	if age <= max(busy, plausibleAge) {
 		return age
 	}

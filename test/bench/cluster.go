@@ -133,8 +133,7 @@ func shareTLSClient(ctx context.Context, dir string, all []*deployment, options,
 	if err := concatenate(trusted, authorities...); err != nil {
 		return err
 	}
-	client, err := startRocketMQClient(ctx, dir, append(slices.Clone(options),
-		"-Dtls.enable=true", "-Dtls.test.mode.enable=false", "-Dtls.client.authServer=true", "-Dtls.client.trustCertPath="+trusted)...)
+	client, err := startRocketMQClient(ctx, dir, slices.Concat(options, trusting(trusted))...)
 	if err != nil {
 		return err
 	}
@@ -143,6 +142,11 @@ func shareTLSClient(ctx context.Context, dir string, all []*deployment, options,
 		d.client = client
 	}
 	return nil
+}
+
+// trusting returns the JVM options with which RocketMQ's remoting client uses TLS, and verifies servers against a file of certificates.
+func trusting(file string) []string {
+	return []string{"-Dtls.enable=true", "-Dtls.test.mode.enable=false", "-Dtls.client.authServer=true", "-Dtls.client.trustCertPath=" + file}
 }
 
 // prepareForLoad creates the second topic, the consumer groups and the clients' user.

@@ -25,12 +25,12 @@ const (
 
 // overloadRun offers servers more sends than they can carry.
 type overloadRun struct {
-	binary, dir           string
-	cores                 float64
-	factors               []float64
-	connections, attempts int
-	length                time.Duration
-	verbose               bool
+	binary, dir            string
+	cores                  float64
+	factors                []float64
+	connections, attempts  int
+	length                 time.Duration
+	verbose, java, disturb bool
 }
 
 func overloadPart(ctx context.Context, args []string) error {
@@ -42,6 +42,8 @@ func overloadPart(ctx context.Context, args []string) error {
 	f.IntVar(&r.connections, "connections", 20, "connections of the flood")
 	f.IntVar(&r.attempts, "attempts", 1, "attempts of a send that is refused as busy")
 	f.DurationVar(&r.length, "d", 20*time.Second, "length of each flood")
+	f.BoolVar(&r.java, "java", false, "use the official Java clients")
+	f.BoolVar(&r.disturb, "disturb", false, "send in bursts, and kill the master of a cluster; takes one offered rate")
 	f.BoolVar(&r.verbose, "v", false, "print the outcomes of each second")
 	f.StringVar(&r.dir, "dir", "", "directory that keeps the servers' logs; default a temporary one")
 	if err := f.Parse(args); err != nil {
@@ -57,6 +59,9 @@ func overloadPart(ctx context.Context, args []string) error {
 	if min(r.connections, r.attempts) < 1 || r.length < time.Second {
 		return errors.New("-connections and -attempts must be at least 1, and -d at least 1s")
 	}
+	if r.disturb && len(r.factors) > 1 {
+		return errors.New("-disturb needs a single rate in -offered, because the master stays down")
+	}
 	work, clean, err := workDir(r.dir)
 	if err != nil {
 		return err
@@ -68,7 +73,7 @@ func overloadPart(ctx context.Context, args []string) error {
 	if r.binary, err = process.Build(ctx, r.dir, "-trimpath"); err != nil {
 		return err
 	}
-	fmt.Println("| Bottleneck | Capacity | Offered | In time | Refused | Stored, but failed | Quiet application | Normal after |\n|---|---|---|---|---|---|---|---|")
+	fmt.Println("| Bottleneck | Capacity | Offered | In time | Refused | Failed | Stored, but failed | Quiet application | Normal after |\n|---|---|---|---|---|---|---|---|---|")
 	for name := range strings.SplitSeq(*names, ",") {
 		if err := r.measure(ctx, name); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -85,6 +90,9 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 		return err
 	}
 	b, err := startBottleneck(ctx, name, r.binary, dir, &undo)
+	if err == nil && r.java {
+		err = b.useJava(ctx, dir, &undo)
+	}
 	if err != nil {
 		return err
 	}
@@ -149,6 +157,9 @@ func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor
 	}
 	running, stop := context.WithTimeout(ctx, r.length)
 	defer stop()
+	if heavy.Bursts = r.disturb; r.disturb && b.master != nil {
+		defer time.AfterFunc(r.length/4, func() { b.master.Kill() }).Stop()
+	}
 	drained := make(chan struct{}, 2)
 	for f, rate := range map[*load.Flood]float64{heavy: factor * capacity, quiet: quietRate} {
 		go func() {
@@ -173,9 +184,9 @@ func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor
 	}
 	normal := time.Since(ended)
 	after, err := storedIn(ctx, b.admin)
-	inTime := heavy.InTime.Load()
-	return fmt.Sprintf("%.2f | %.1f%% | %.2f%% | %.1f%% | %.1f s", rate/capacity, percentOfAll(heavy, heavy.Refusals.Load()),
-		100*float64(after-before-inTime)/float64(max(inTime, 1)), percentOfAll(quiet, quiet.InTime.Load()), normal.Seconds()), err
+	acknowledged := heavy.InTime.Load()
+	return fmt.Sprintf("%.2f | %.2f%% | %.2f%% | %.2f%% | %.1f%% | %.1f s", rate/capacity, percentOfAll(heavy, heavy.Refusals.Load()), percentOfAll(heavy, heavy.Failures.Load()),
+		100*float64(after-before-acknowledged)/float64(max(acknowledged, 1)), percentOfAll(quiet, quiet.InTime.Load()), normal.Seconds()), err
 }
 
 func printSeconds(ctx context.Context, heavy, quiet *load.Flood) {
@@ -193,7 +204,7 @@ func percentOfAll(f *load.Flood, n int64) float64 {
 }
 
 func (r *overloadRun) connect(ctx context.Context, b *bottleneck, topic string, connections int, undo *cleanup) (*load.Flood, error) {
-	f := &load.Flood{Attempts: r.attempts}
+	f := &load.Flood{Attempts: r.attempts, OwnTimeouts: r.java}
 	for i := range connections {
 		s, err := b.dial(ctx, topic, i)
 		if err != nil {

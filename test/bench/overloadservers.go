@@ -5,10 +5,10 @@ import (
 	"crypto/hmac"
 	"crypto/sha1" //nolint:gosec // the protocol prescribes HMAC-SHA1
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/admin"
@@ -29,6 +29,12 @@ type bottleneck struct {
 	inFlight int
 	warmUp   time.Duration
 	dial     func(ctx context.Context, topic string, i int) (load.Sender, error)
+	master   *process.Process // nil without failover
+
+	// For the official clients.
+	grpc        bool
+	entry       string // their NameServer or endpoint
+	javaOptions []string
 }
 
 func startBottleneck(ctx context.Context, name, binary, dir string, undo *cleanup) (*bottleneck, error) {
@@ -58,7 +64,7 @@ func startBottleneck(ctx context.Context, name, binary, dir string, undo *cleanu
 func singleBroker(ctx context.Context, binary string, s *remotingSystem, warmUp time.Duration, undo *cleanup) (*bottleneck, error) {
 	client := remoting.NewClient(remoting.ClientConfig{}, slog.New(slog.DiscardHandler))
 	undo.add(client.Close)
-	b := &bottleneck{limited: []*process.Process{s.main}, admin: admin.New(client, []string{s.nameServer}), inFlight: remotingInFlight, warmUp: warmUp}
+	b := &bottleneck{limited: []*process.Process{s.main}, admin: admin.New(client, []string{s.nameServer}), inFlight: remotingInFlight, warmUp: warmUp, entry: s.nameServer}
 	b.dial = func(ctx context.Context, topic string, i int) (load.Sender, error) {
 		return load.NewRemoting(ctx, s.broker, nil, func() *load.Send {
 			return load.NewSend(load.Send{Topic: topic, Queues: sendQueues, Body: bodyBytes, Group: i})
@@ -80,6 +86,7 @@ func securedBottleneck(ctx context.Context, name, binary, dir string, undo *clea
 	}
 	proxy, running := service{"proxy", m.replicas()[0]}, m.running()
 	b := &bottleneck{limited: []*process.Process{running[proxy]}, admin: m.admin, inFlight: remotingInFlight, warmUp: time.Second}
+	b.master, b.entry, b.javaOptions = running[brokerAt(m.master)], proxy.ip+":8080", slices.Concat(signIn, trusting(m.adminFile("ca.crt")))
 	b.dial = func(ctx context.Context, topic string, i int) (load.Sender, error) {
 		return load.NewRemoting(ctx, proxy.ip+":8080", config, func() *load.Send {
 			return load.NewSend(load.Send{
@@ -95,9 +102,9 @@ func securedBottleneck(ctx context.Context, name, binary, dir string, undo *clea
 			b.limited = append(b.limited, running[brokerAt(ip)])
 		}
 	case "grpc":
-		b.inFlight = grpcInFlight
+		b.grpc, b.inFlight, b.entry = true, grpcInFlight, proxy.ip+":8081"
 		b.dial = func(ctx context.Context, topic string, _ int) (load.Sender, error) {
-			return load.DialGRPC(ctx, grpcclient.Config{Addr: fmt.Sprint(proxy.ip, ":8081"), TLS: config, AccessKey: appUser, SecretKey: aclPassword}, topic, bodyBytes)
+			return load.DialGRPC(ctx, grpcclient.Config{Addr: b.entry, TLS: config, AccessKey: appUser, SecretKey: aclPassword}, topic, bodyBytes)
 		}
 	}
 	return b, nil

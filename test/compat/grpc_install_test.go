@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/testkit/lacking"
+	"github.com/quorate/quorate/test/javapeer"
 	"github.com/quorate/quorate/test/process"
 )
 
@@ -36,10 +37,14 @@ func installSDK(t *testing.T, manifests []string, installer string, args ...stri
 
 // javaSDK runs one source file with rocketmq-client-java.
 func javaSDK(t *testing.T, source string) process.Spec {
-	dir := installSDK(t, []string{"../../examples/java/grpc/pom.xml"}, "mvn", "-q", "-B", "validate", "dependency:copy-dependencies")
+	if why := javapeer.Missing(); why != "" {
+		lacking.Skip(t, why)
+	}
+	classPath, err := javapeer.GRPCClassPath(t.Context())
+	require.NoError(t, err)
 	return process.Spec{Name: source, Path: "java", Args: []string{
 		"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
-		"-Duser.home=" + t.TempDir(), "-cp", dir + "/target/dependency/*", source,
+		"-Duser.home=" + t.TempDir(), "-cp", classPath, source,
 	}, Env: map[string]string{}}
 }
 

@@ -41,3 +41,17 @@ func MavenTest(ctx context.Context, example, dir string) (argv []string, err err
 		"-DargLine=-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Duser.home=" + dir,
 	}, nil
 }
+
+// GRPCClassPath names the jars of rocketmq-client-java, in the version of the examples. It downloads them once.
+func GRPCClassPath(ctx context.Context) (string, error) {
+	root, err := process.ModuleRoot()
+	if err != nil {
+		return "", err
+	}
+	pom, err := os.ReadFile(filepath.Join(root, "examples/java/grpc/pom.xml"))
+	if err != nil {
+		return "", err
+	}
+	dir, err := process.Install(ctx, "sdk-mvn", map[string][]byte{"pom.xml": pom}, "mvn", "-q", "-B", "validate", "dependency:copy-dependencies")
+	return dir + "/target/dependency/*", err
+}

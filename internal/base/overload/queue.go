@@ -22,6 +22,10 @@ const (
 	standingTicks = 4
 	// Overload counts as lasting after a second with refusals, and as over after five seconds without.
 	pressureRise, pressureFall = 0.25, 0.05
+	// pressureSwamped keeps the limits low for five seconds longer. Closing connections ends the refusals, but not the overload.
+	pressureSwamped = 2
+	// refusalsPerSend is how many refusals a server that lacks CPU time affords for each admitted send.
+	refusalsPerSend = 0.25
 	// quietShare is the part of the heaviest sender's load below which refusing a sender would relieve nothing. Its sends get their chance
 	// whatever the estimate says.
 	quietShare = 1.0 / 8
@@ -83,7 +87,7 @@ type Queue struct {
 
 	mu       sync.Mutex
 	samples  [standingTicks + 1]sample // the newest first
-	pressure float64                   // from 0 to 1; it rises with each tick that had a refusal, and falls with each other one
+	pressure float64                   // 1 or more is lasting overload; it rises with each tick that had a refusal, and falls with each other one
 	refused  int64                     // cost, in this tick
 	heaviest float64                   // the largest load of a sender that was near its limit
 }
@@ -137,7 +141,7 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 	defer q.mu.Unlock()
 	q.heaviest = max(q.heaviest, from.load, 1)
 	share := from.load / q.heaviest
-	limit := between(between(firstLightest, firstHeaviest, share), between(lastingLightest, lastingHeaviest, share), q.pressure)
+	limit := between(between(firstLightest, firstHeaviest, share), between(lastingLightest, lastingHeaviest, share), min(q.pressure, 1))
 	quiet := from.load+float64(s.Cost) < quietShare*q.heaviest && s.Waited < s.Timeout
 	if delay <= limit*float64(s.Timeout) || quiet {
 		return Admitted
@@ -146,7 +150,8 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 	from.refusals += float64(s.Cost)
 	// A send that has waited before it was read shows that the readers lack CPU time. Otherwise refusals take only what is spare.
 	admitted := (q.samples[0].entered - q.samples[standingTicks].entered) / standingTicks
-	if q.pressure >= 2*pressureRise && 2*q.refused > admitted && from.refusals > stormRefusals && s.Waited > s.Timeout/4 {
+	if q.pressure >= 2*pressureRise && float64(q.refused) > refusalsPerSend*float64(admitted) && from.refusals > stormRefusals && s.Waited > s.Timeout/4 {
+		q.pressure = pressureSwamped
 		return Swamped
 	}
 	return Refused
@@ -166,7 +171,7 @@ func (q *Queue) measure(current int64, now time.Time) {
 	q.tick.Store(current)
 	q.heaviest *= math.Pow(decay, float64(elapsed))
 	if q.refused > 0 {
-		q.pressure, q.refused, elapsed = min(q.pressure+pressureRise, 1), 0, elapsed-1
+		q.pressure, q.refused, elapsed = max(min(q.pressure+pressureRise, 1), q.pressure), 0, elapsed-1
 	}
 	q.pressure = max(q.pressure-pressureFall*float64(elapsed), 0)
 

@@ -54,6 +54,7 @@ type client struct {
 	streams              []*telemetry      // open, oldest first
 	streamConn           *connection       // of the stream that ended last
 	terminated           chan struct{}     // closed and replaced by NotifyClientTermination
+	terminatedAt         time.Time
 
 	registering sync.Mutex // orders heartbeats; taken before mu
 	registered  registration

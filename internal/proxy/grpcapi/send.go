@@ -37,6 +37,9 @@ func (s *Service) SendMessage(ctx context.Context, req *pb.SendMessageRequest) (
 		return resp, nil
 	}
 	var all []*outgoing
+	from := &connectionOf(ctx).sends
+	from.pending.Add(1)
+	defer from.pending.Add(-1)
 	resp.Status = s.serve(ctx, subjectOf(messages[0].GetTopic(), nil), func(c *call) error {
 		if err := s.admit(rpcOf(ctx), messages[0]); err != nil {
 			return err

@@ -1,15 +1,14 @@
 package grpcapi
 
 import (
-	"runtime"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
+	"github.com/quorate/quorate/internal/base/lifecycle"
 	"github.com/quorate/quorate/internal/base/overload"
 	"github.com/quorate/quorate/internal/proxy/forward"
 )
@@ -20,19 +19,19 @@ const (
 	// sendsPerTurn is how many sends a reader begins before it lets them, and other connections, run. A backlog then stays in its socket.
 	// As goroutines it would delay each step of every call.
 	sendsPerTurn = 8
-	// skipTimeMax is how long a connection may take to skip its backlog. The sends that it had admitted have their responses by then.
-	skipTimeMax = time.Second
+	// responseTime is what grpc-go gets to write the response of a call that has returned. It does not say when it has.
+	responseTime = 50 * time.Millisecond
 )
 
-// errSkipped is a gRPC status, because a status in the response would cost most of what a send costs.
-var errSkipped = status.Error(codes.ResourceExhausted, forward.ErrOverloaded.Error())
+var errSwamped = errors.New("the proxy is overloaded, and this producer's sends arrive too late to be worth reading")
 
 // sender is what a connection knows of its client's sends.
 type sender struct {
 	woke  time.Time // the reader's: its first read since the socket was last empty; zero while it is
 	begun int       // the reader's: sends since woke
-	// skipping is set while the connection's sends are refused before they get a goroutine, which lasts until its socket is empty.
-	skipping atomic.Pointer[time.Time]
+
+	swamped atomic.Bool  // no further send is admitted or read
+	pending atomic.Int32 // SendMessage calls that run
 
 	mu    sync.Mutex
 	load  overload.Sender
@@ -45,29 +44,27 @@ func (c *connection) noteInput(arrived bool) {
 	switch s := &c.sends; {
 	case !arrived:
 		s.woke, s.begun = time.Time{}, 0
-		s.skipping.Store(nil)
 	case s.woke.IsZero():
 		s.woke = time.Now()
 	}
 }
 
-// skips reports on the reader whether to refuse a send unread. If even that does not catch up with a producer, its connection is closed,
-// which makes it drop its backlog.
-func (s *Service) skips(c *connection) bool {
-	since := c.sends.skipping.Load()
-	if since == nil {
-		if c.sends.begun++; c.sends.begun%sendsPerTurn == 0 {
-			runtime.Gosched()
-		}
-		return false
+// pace runs on the reader for each send.
+func (c *connection) pace() {
+	if c.sends.begun++; c.sends.begun%sendsPerTurn == 0 {
+		overload.Yield()
 	}
-	now := time.Now()
-	s.deps.Shed.Add(now)
-	if now.Sub(*since) > skipTimeMax && c.receives.Load() == 0 && !c.closed.Load() {
-		s.deps.Logger.Warn("gRPC connection closed: the proxy is overloaded, and this producer's sends arrive too late to be worth reading",
-			"client", c.source, "error", c.Close())
+}
+
+// closeSwamped takes the place of a read. Closing is the only way to be rid of a backlog without reading it. It waits until the admitted
+// sends have ended, which they do by their deadlines, and until their responses have left.
+func (c *connection) closeSwamped() error {
+	c.requests.setReading(false)
+	for c.sends.pending.Load() > 0 && lifecycle.Sleep(c.ctx, responseTime/5) {
 	}
-	return true
+	lifecycle.Sleep(c.ctx, responseTime)
+	overload.Yield()
+	return errSwamped
 }
 
 // started runs first on the call's goroutine. The time that its request then takes to arrive, or waits for memory, will not recur.
@@ -88,6 +85,10 @@ func (s *Service) admit(r *rpc, first *pb.Message) error {
 	now, from := time.Now(), &r.conn.sends
 	from.mu.Lock()
 	defer from.mu.Unlock()
+	if from.swamped.Load() {
+		s.deps.Shed.Add(now)
+		return forward.ErrOverloaded
+	}
 	// The timestamp counts only as far as this proxy can have kept the send waiting. Its reader has waited for the CPU about as long as
 	// its goroutine has, and its response will wait again.
 	waited := min(from.clock.Age(born.AsTime().UnixMilli(), now, s.deps.Shed.Shedding(now)), now.Sub(r.woke)+r.turn) + r.turn
@@ -96,7 +97,10 @@ func (s *Service) admit(r *rpc, first *pb.Message) error {
 		s.late.Served(callCost) // the forwarder counts it from here on
 		return nil
 	case overload.Swamped:
-		from.skipping.CompareAndSwap(nil, new(now))
+		if r.conn.receives.Load() == 0 {
+			from.swamped.Store(true)
+			s.deps.Logger.Warn("closing a gRPC connection", "client", r.conn.source, "error", errSwamped)
+		}
 	case overload.Refused:
 	}
 	return forward.ErrOverloaded

@@ -21,10 +21,22 @@ import (
 // outboxBytesMax bounds the commands that wait for one client. A single larger command is allowed.
 const outboxBytesMax = 8 << 20
 
+// stoppingTime is how long after its termination a client gets no new stream.
+const stoppingTime = 5 * time.Second
+
 var (
-	errNoStream = errors.New("the gRPC client has no Telemetry stream")
-	errStopping = errors.New("the proxy is shutting down")
+	errNoStream   = errors.New("the gRPC client has no Telemetry stream")
+	errStopping   = errors.New("the proxy is shutting down")
+	errTerminated = refuse(pb.Code_PROXY_TIMEOUT, "this client has just announced its termination; retry in %v", stoppingTime)
 )
+
+// stopping reports whether a new stream would outlive the client. Java's SDK replaces a lost stream after a second, even while it is being
+// closed. It never ends that stream, and its close() waits for it.
+func (c *client) stopping() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.terminatedAt) < stoppingTime
+}
 
 // telemetry is the sending side of a Telemetry stream.
 type telemetry struct {
@@ -43,6 +55,9 @@ type telemetry struct {
 func (s *Service) Telemetry(stream pb.MessagingService_TelemetryServer) error {
 	ctx := stream.Context()
 	result := s.serve(ctx, target{}, func(c *call) error {
+		if c.client.stopping() {
+			return errTerminated
+		}
 		t := &telemetry{forwarder: s.deps.Forwarder, ready: lifecycle.NewSignal(), done: make(chan struct{})}
 		defer c.closeTelemetry(t)
 		return c.runTelemetry(ctx, t, stream)

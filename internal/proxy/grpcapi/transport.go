@@ -135,6 +135,9 @@ func connectionOf(ctx context.Context) *connection { return rpcOf(ctx).conn }
 func (*connection) AuthType() string { return "quorate" }
 
 func (c *connection) Read(b []byte) (int, error) {
+	if c.sends.swamped.Load() {
+		return 0, c.closeSwamped()
+	}
 	if len(c.peeked) == 0 {
 		return c.Conn.Read(b)
 	}

@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,10 @@ type Sender interface {
 type Flood struct {
 	Senders  []Sender
 	Attempts int // of a send that is refused
+	// OwnTimeouts says that the senders apply their own, so that every acknowledgement counts as in time.
+	OwnTimeouts bool
+	// Bursts makes Offer start the sends of each second within its first fifth.
+	Bursts bool
 
 	// InTime, Refusals and Failures count sends, and not attempts. A late acknowledgement is a failure.
 	InTime, Refusals, Failures atomic.Int64
@@ -42,7 +47,11 @@ func (f *Flood) Offer(ctx context.Context, rate float64) {
 	defer tick.Stop()
 	for began, n := time.Now(), 0; ctx.Err() == nil; <-tick.C {
 		now := time.Now()
-		for due := int(now.Sub(began).Seconds() * rate); n < due; n++ {
+		seconds := now.Sub(began).Seconds()
+		if whole, part := math.Modf(seconds); f.Bursts {
+			seconds = whole + min(5*part, 1)
+		}
+		for due := int(seconds * rate); n < due; n++ {
 			f.pending.Add(1)
 			f.attempt(f.Senders[n%len(f.Senders)], now, now.Add(requestTimeout), f.Attempts, f.pending.Done)
 		}
@@ -70,7 +79,7 @@ func (f *Flood) Saturate(ctx context.Context, window int) {
 func (f *Flood) attempt(s Sender, now, deadline time.Time, attempts int, ended func()) {
 	s.Send(now, deadline, func(o Outcome) {
 		switch now := time.Now(); {
-		case o == Failed || now.After(deadline):
+		case o == Failed || now.After(deadline) && !f.OwnTimeouts:
 			f.Failures.Add(1)
 		case o == Acknowledged:
 			f.InTime.Add(1)
