@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// backlogTime is how long a socket may stay non-empty before it counts as having a backlog. Its reader then yields after each turnTime.
-	backlogTime, turnTime = 10 * time.Millisecond, time.Millisecond
+	// turnTime is how long a reader serves a socket that does not become empty, before it yields.
+	turnTime = time.Millisecond
 	// plausibleAge is believed without further evidence. It is far from any deadline.
 	plausibleAge = 100 * time.Millisecond
 	// shedRemark begins like RocketMQ's remarks for the same refusal, which applications search for.
@@ -64,7 +64,7 @@ type shedding struct {
 func (c *Conn) beginRead() time.Time {
 	now, s := time.Now(), &c.sends
 	if s.woke.IsZero() {
-		s.woke, s.turn = now, now.Add(backlogTime)
+		s.woke, s.turn = now, now.Add(turnTime)
 	}
 	s.overdue = c.end.server && now.After(s.turn)
 	return now

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -25,12 +26,13 @@ const (
 
 // overloadRun offers servers more sends than they can carry.
 type overloadRun struct {
-	binary, dir            string
-	cores                  float64
-	factors                []float64
-	connections, attempts  int
-	length                 time.Duration
-	verbose, java, disturb bool
+	binary, dir           string
+	cores                 float64
+	factors               []float64
+	connections, attempts int
+	length                time.Duration
+	java                  int
+	verbose, disturb      bool
 }
 
 func overloadPart(ctx context.Context, args []string) error {
@@ -40,9 +42,9 @@ func overloadPart(ctx context.Context, args []string) error {
 	factors := f.String("offered", "0.8,2,5", "offered rates, as multiples of the capacity")
 	f.Float64Var(&r.cores, "cores", 0.2, "CPU quota of the limited servers; 0 for none")
 	f.IntVar(&r.connections, "connections", 20, "connections of the flood")
-	f.IntVar(&r.attempts, "attempts", 1, "attempts of a send that is refused as busy")
+	f.IntVar(&r.attempts, "attempts", 3, "attempts of a simulated client's send")
 	f.DurationVar(&r.length, "d", 20*time.Second, "length of each flood")
-	f.BoolVar(&r.java, "java", false, "use the official Java clients")
+	f.IntVar(&r.java, "java", 0, "connections of the flood that are official Java clients; only those are measured")
 	f.BoolVar(&r.disturb, "disturb", false, "send in bursts, and kill the master of a cluster; takes one offered rate")
 	f.BoolVar(&r.verbose, "v", false, "print the outcomes of each second")
 	f.StringVar(&r.dir, "dir", "", "directory that keeps the servers' logs; default a temporary one")
@@ -58,6 +60,9 @@ func overloadPart(ctx context.Context, args []string) error {
 	}
 	if min(r.connections, r.attempts) < 1 || r.length < time.Second {
 		return errors.New("-connections and -attempts must be at least 1, and -d at least 1s")
+	}
+	if r.java < 0 || r.java > r.connections {
+		return errors.New("-java must be from 0 to -connections")
 	}
 	if r.disturb && len(r.factors) > 1 {
 		return errors.New("-disturb needs a single rate in -offered, because the master stays down")
@@ -90,13 +95,15 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 		return err
 	}
 	b, err := startBottleneck(ctx, name, r.binary, dir, &undo)
-	if err == nil && r.java {
-		err = b.useJava(ctx, dir, &undo)
+	if err == nil && r.java > 0 {
+		if err = b.startJavaClient(ctx, dir, &undo); err == nil {
+			_, err = r.capacity(ctx, b, r.java, true, javaWarmUp)
+		}
 	}
 	if err != nil {
 		return err
 	}
-	if _, err := r.capacity(ctx, b, b.warmUp); err != nil {
+	if _, err := r.capacity(ctx, b, r.connections, false, b.warmUp); err != nil {
 		return err
 	}
 	if r.cores > 0 {
@@ -104,9 +111,16 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 			return err
 		}
 	}
-	capacity, err := r.capacity(ctx, b, r.length/2)
-	if err != nil {
+	// A quota pauses the server for most of each period, so a small window can limit the rate. A large one costs memory.
+	small, errSmall := r.capacity(ctx, b, r.connections, false, r.length/2)
+	b.inFlight *= 3
+	large, errLarge := r.capacity(ctx, b, r.connections, false, r.length/2)
+	if err := errors.Join(errSmall, errLarge); err != nil {
 		return err
+	}
+	capacity := max(small, large)
+	if r.verbose {
+		fmt.Printf("%.0f/s with %d in flight, and %.0f/s with %d\n", small, b.inFlight/3, large, b.inFlight)
 	}
 	for _, factor := range r.factors {
 		row, err := r.flood(ctx, b, capacity, factor)
@@ -119,10 +133,10 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 }
 
 // capacity is the rate of producers that wait for their acknowledgements, in the second half of d.
-func (r *overloadRun) capacity(ctx context.Context, b *bottleneck, d time.Duration) (_ float64, err error) {
+func (r *overloadRun) capacity(ctx context.Context, b *bottleneck, connections int, java bool, d time.Duration) (_ float64, err error) {
 	var undo cleanup
 	defer func() { err = errors.Join(err, undo.run()) }()
-	f, err := r.connect(ctx, b, officialTopic, r.connections, &undo)
+	f, err := r.connect(ctx, b, officialTopic, connections, java, &undo)
 	if err != nil {
 		return 0, err
 	}
@@ -149,19 +163,23 @@ func secondHalf(ctx context.Context, f *load.Flood, d time.Duration) (float64, e
 func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor float64) (_ string, err error) {
 	var undo cleanup
 	defer func() { err = errors.Join(err, undo.run()) }()
-	heavy, errHeavy := r.connect(ctx, b, officialTopic, r.connections, &undo)
-	quiet, errQuiet := r.connect(ctx, b, secondTopic, 1, &undo)
+	measured := cmp.Or(r.java, r.connections)
+	share := capacity * float64(measured) / float64(r.connections)
+	heavy, errHeavy := r.connect(ctx, b, officialTopic, measured, r.java > 0, &undo)
+	rest, errRest := r.connect(ctx, b, secondTopic, r.connections-measured, false, &undo)
+	quiet, errQuiet := r.connect(ctx, b, secondTopic, 1, r.java > 0, &undo)
 	before, errBefore := storedIn(ctx, b.admin)
-	if err := errors.Join(errHeavy, errQuiet, errBefore); err != nil {
+	if err := errors.Join(errHeavy, errRest, errQuiet, errBefore); err != nil {
 		return "", err
 	}
 	running, stop := context.WithTimeout(ctx, r.length)
 	defer stop()
-	if heavy.Bursts = r.disturb; r.disturb && b.master != nil {
+	if heavy.Bursts, rest.Bursts = r.disturb, r.disturb; r.disturb && b.master != nil {
 		defer time.AfterFunc(r.length/4, func() { b.master.Kill() }).Stop()
 	}
-	drained := make(chan struct{}, 2)
-	for f, rate := range map[*load.Flood]float64{heavy: factor * capacity, quiet: quietRate} {
+	rates := map[*load.Flood]float64{heavy: factor * share, rest: factor * (capacity - share), quiet: quietRate}
+	drained := make(chan struct{}, len(rates))
+	for f, rate := range rates {
 		go func() {
 			f.Offer(running, rate)
 			f.Wait()
@@ -185,7 +203,7 @@ func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor
 	normal := time.Since(ended)
 	after, err := storedIn(ctx, b.admin)
 	acknowledged := heavy.InTime.Load()
-	return fmt.Sprintf("%.2f | %.2f%% | %.2f%% | %.2f%% | %.1f%% | %.1f s", rate/capacity, percentOfAll(heavy, heavy.Refusals.Load()), percentOfAll(heavy, heavy.Failures.Load()),
+	return fmt.Sprintf("%.2f | %.2f%% | %.2f%% | %.2f%% | %.1f%% | %.1f s", rate/share, percentOfAll(heavy, heavy.Refusals.Load()), percentOfAll(heavy, heavy.Failures.Load()),
 		100*float64(after-before-acknowledged)/float64(max(acknowledged, 1)), percentOfAll(quiet, quiet.InTime.Load()), normal.Seconds()), err
 }
 
@@ -203,10 +221,13 @@ func percentOfAll(f *load.Flood, n int64) float64 {
 	return 100 * float64(n) / float64(f.InTime.Load()+f.Refusals.Load()+f.Failures.Load())
 }
 
-func (r *overloadRun) connect(ctx context.Context, b *bottleneck, topic string, connections int, undo *cleanup) (*load.Flood, error) {
-	f := &load.Flood{Attempts: r.attempts, OwnTimeouts: r.java}
+func (r *overloadRun) connect(ctx context.Context, b *bottleneck, topic string, connections int, java bool, undo *cleanup) (*load.Flood, error) {
+	f, dial := &load.Flood{Attempts: r.attempts, Renew: b.grpc}, b.dial
+	if java {
+		f, dial = &load.Flood{Attempts: 1, OwnTimeouts: true}, b.dialJava
+	}
 	for i := range connections {
-		s, err := b.dial(ctx, topic, i)
+		s, err := dial(ctx, topic, i)
 		if err != nil {
 			return nil, err
 		}

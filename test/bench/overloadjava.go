@@ -13,6 +13,9 @@ import (
 	"github.com/quorate/quorate/test/javapeer"
 )
 
+// javaWarmUp lets the JIT compiler finish most of the path of a send.
+const javaWarmUp = 25 * time.Second
+
 // javaSenders drives the official producers of one JVM; see java/Senders.java.
 type javaSenders struct {
 	client *javaClient
@@ -25,8 +28,8 @@ type javaSenders struct {
 	pending map[int]func(load.Outcome) // nil once the JVM has ended
 }
 
-// useJava replaces the bottleneck's simulated clients.
-func (b *bottleneck) useJava(ctx context.Context, dir string, undo *cleanup) error {
+// startJavaClient sets dialJava.
+func (b *bottleneck) startJavaClient(ctx context.Context, dir string, undo *cleanup) error {
 	class, classPath, err := b.javaClass(ctx)
 	if err != nil {
 		return err
@@ -42,7 +45,7 @@ func (b *bottleneck) useJava(ctx context.Context, dir string, undo *cleanup) err
 	j.queued.L = &j.mu
 	go j.write()
 	go j.read()
-	b.dial, b.warmUp = j.open, max(b.warmUp, 40*time.Second)
+	b.dialJava = j.open
 	return nil
 }
 

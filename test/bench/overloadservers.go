@@ -22,19 +22,23 @@ import (
 // Sends in flight that saturate a limited server, and still finish well within their deadline.
 const remotingInFlight, grpcInFlight = 2000, 300
 
+// dialer opens the connection with a number.
+type dialer func(ctx context.Context, topic string, i int) (load.Sender, error)
+
 // bottleneck is a running system, of which some servers get a CPU quota.
 type bottleneck struct {
 	limited  []*process.Process
 	admin    *admin.Client
 	inFlight int
 	warmUp   time.Duration
-	dial     func(ctx context.Context, topic string, i int) (load.Sender, error)
+	dial     dialer
 	master   *process.Process // nil without failover
 
 	// For the official clients.
 	grpc        bool
 	entry       string // their NameServer or endpoint
 	javaOptions []string
+	dialJava    dialer
 }
 
 func startBottleneck(ctx context.Context, name, binary, dir string, undo *cleanup) (*bottleneck, error) {

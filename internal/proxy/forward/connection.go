@@ -244,6 +244,8 @@ func (c *connection) use(s *remoting.Stream) {
 		return
 	}
 	l.cause = nil
+	// A new client on a trunk needs no probe of its own. Its sends would pile up behind one, which an overloaded proxy cannot afford.
+	l.pipelining = c.trunk != nil && l.lost.IsZero() && c.dials.storesSince(l.route().Changed)
 	if h := l.session.registration(); h != nil {
 		l.replay(h, now)
 		l.limitPlace(now)

@@ -308,7 +308,10 @@ func (l *link) answered(r *request, resp *protocol.Command, now time.Time) bool 
 	}
 	if r.kind == requests.Send && stored(resp) {
 		l.dequeue(r, true)
-		l.pipelining, l.failing = l.pipelining || r.probe, time.Time{}
+		if l.failing = (time.Time{}); r.probe {
+			l.pipelining = true
+			l.conn.dials.setStoredAt(now)
+		}
 		if r.uncertain {
 			l.forwarder.Stats.RepeatedUnknown.Add(1)
 		}
@@ -329,6 +332,7 @@ func (l *link) postpone(r *request, resp *protocol.Command, v verdict, now time.
 	r.notBefore = now.Add(pause(now.Sub(latest(r.received, l.conn.opened))))
 	if r.kind == requests.Send {
 		l.pipelining = false
+		l.conn.dials.setStoredAt(time.Time{})
 		if l.failing.IsZero() {
 			l.failing = now
 		}

@@ -22,6 +22,8 @@ type trunks struct {
 	dialing      bool
 	refusedUntil time.Time
 	reported     bool // the trunks have said that consumers are rejoining
+	// storedAt is when the broker last stored a link's probe. It is zero if it has refused a send, or a trunk was opened, since.
+	storedAt time.Time
 
 	retirement *time.Timer // guarded by the forwarder's mutex; nil while a group is served at the address
 }
@@ -46,7 +48,7 @@ func (d *dialQueue) runTrunk(i int) {
 		opened = true
 		f.Stats.Connections.Add(1)
 		d.endDial(func() {
-			if d.open[i] = t; d.reported {
+			if d.open[i], d.storedAt = t, (time.Time{}); d.reported {
 				t.SetRejoining(true)
 			}
 		})
@@ -73,6 +75,19 @@ func (d *dialQueue) endDial(record func()) {
 	d.dialing = false
 	d.mu.Unlock()
 	d.reached()
+}
+
+func (d *dialQueue) setStoredAt(at time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.storedAt = at
+}
+
+// storesSince reports whether the broker has shown after a time, on the open trunks, that it is a master.
+func (d *dialQueue) storesSince(at time.Time) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.storedAt.After(at)
 }
 
 func (d *dialQueue) countRejoining(by int) {

@@ -28,8 +28,11 @@ type Sender interface {
 
 // Flood is an application whose sends each have the Java client's 3 s.
 type Flood struct {
-	Senders  []Sender
-	Attempts int // of a send that is refused
+	Senders []Sender
+	// Attempts limits the attempts of a send that is refused or loses its connection. They share its timestamp and its deadline, as with
+	// Java's asynchronous remoting send. With Renew, each has its own, as with the gRPC SDKs.
+	Attempts int
+	Renew    bool
 	// OwnTimeouts says that the senders apply their own, so that every acknowledgement counts as in time.
 	OwnTimeouts bool
 	// Bursts makes Offer start the sends of each second within its first fifth.
@@ -51,9 +54,9 @@ func (f *Flood) Offer(ctx context.Context, rate float64) {
 		if whole, part := math.Modf(seconds); f.Bursts {
 			seconds = whole + min(5*part, 1)
 		}
-		for due := int(seconds * rate); n < due; n++ {
+		for due := int(seconds * rate); n < due && len(f.Senders) > 0; n++ {
 			f.pending.Add(1)
-			f.attempt(f.Senders[n%len(f.Senders)], now, now.Add(requestTimeout), f.Attempts, f.pending.Done)
+			f.attempt(f.Senders[n%len(f.Senders)], now, f.Attempts, f.pending.Done)
 		}
 	}
 }
@@ -63,8 +66,8 @@ func (f *Flood) Saturate(ctx context.Context, window int) {
 	for _, s := range f.Senders {
 		var next func()
 		next = func() {
-			if now := time.Now(); ctx.Err() == nil {
-				f.attempt(s, now, now.Add(requestTimeout), 1, next)
+			if ctx.Err() == nil {
+				f.attempt(s, time.Now(), 1, next)
 			} else {
 				f.pending.Done()
 			}
@@ -76,16 +79,21 @@ func (f *Flood) Saturate(ctx context.Context, window int) {
 	}
 }
 
-func (f *Flood) attempt(s Sender, now, deadline time.Time, attempts int, ended func()) {
-	s.Send(now, deadline, func(o Outcome) {
-		switch now := time.Now(); {
-		case o == Failed || now.After(deadline) && !f.OwnTimeouts:
-			f.Failures.Add(1)
-		case o == Acknowledged:
+func (f *Flood) attempt(s Sender, born time.Time, attempts int, ended func()) {
+	deadline := born.Add(requestTimeout)
+	s.Send(born, deadline, func(o Outcome) {
+		now := time.Now()
+		switch late := now.After(deadline) && !f.OwnTimeouts; {
+		case o == Acknowledged && !late:
 			f.InTime.Add(1)
-		case attempts > 1:
-			f.attempt(s, now, deadline, attempts-1, ended)
+		case attempts > 1 && f.Renew:
+			f.attempt(s, now, attempts-1, ended)
 			return
+		case attempts > 1 && !late:
+			f.attempt(s, born, attempts-1, ended)
+			return
+		case o == Failed || late:
+			f.Failures.Add(1)
 		default:
 			f.Refusals.Add(1)
 		}
