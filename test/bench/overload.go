@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/admin"
@@ -178,13 +179,9 @@ func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor
 		defer time.AfterFunc(r.length/4, func() { b.master.Kill() }).Stop()
 	}
 	rates := map[*load.Flood]float64{heavy: factor * share, rest: factor * (capacity - share), quiet: quietRate}
-	drained := make(chan struct{}, len(rates))
+	var offers sync.WaitGroup
 	for f, rate := range rates {
-		go func() {
-			f.Offer(running, rate)
-			f.Wait()
-			drained <- struct{}{}
-		}()
+		offers.Go(func() { f.Offer(running, rate) })
 	}
 	if r.verbose {
 		go printSeconds(running, heavy, quiet)
@@ -193,14 +190,20 @@ func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor
 	if err != nil {
 		return "", err
 	}
-	ended := time.Now()
-	for range cap(drained) {
-		select {
-		case <-drained:
-		case <-time.After(time.Until(ended.Add(drainLimit))):
+	offers.Wait()
+	normal := heavy.AwaitNormal(drainLimit)
+	drained := make(chan struct{})
+	go func() {
+		defer close(drained)
+		for f := range rates {
+			f.Wait()
 		}
+	}()
+	select {
+	case <-drained:
+	case <-time.After(drainLimit):
+		return "", errors.New("some sends never end")
 	}
-	normal := time.Since(ended)
 	after, err := storedIn(ctx, b.admin)
 	acknowledged := heavy.InTime.Load()
 	return fmt.Sprintf("%.2f | %.2f%% | %.2f%% | %.2f%% | %.1f%% | %.1f s", rate/share, percentOfAll(heavy, heavy.Refusals.Load()), percentOfAll(heavy, heavy.Failures.Load()),

@@ -141,7 +141,7 @@ type javaSender struct {
 	id  string
 }
 
-func (s *javaSender) Send(_, _ time.Time, done func(load.Outcome)) { s.jvm.request("send", s.id, done) }
+func (s *javaSender) Send(_ time.Time, done func(load.Outcome)) { s.jvm.request("send", s.id, done) }
 
 func (s *javaSender) Close() error {
 	_, err := s.jvm.call("close", s.id)

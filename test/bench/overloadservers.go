@@ -108,7 +108,7 @@ func securedBottleneck(ctx context.Context, name, binary, dir string, undo *clea
 	case "grpc":
 		b.grpc, b.inFlight, b.entry = true, grpcInFlight, proxy.ip+":8081"
 		b.dial = func(ctx context.Context, topic string, _ int) (load.Sender, error) {
-			return load.DialGRPC(ctx, grpcclient.Config{Addr: b.entry, TLS: config, AccessKey: appUser, SecretKey: aclPassword}, topic, bodyBytes)
+			return load.NewGRPC(ctx, grpcclient.Config{Addr: b.entry, TLS: config, AccessKey: appUser, SecretKey: aclPassword}, topic, bodyBytes), nil
 		}
 	}
 	return b, nil

@@ -150,7 +150,9 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 	from.refusals += float64(s.Cost)
 	// A send that has waited before it was read shows that the readers lack CPU time. Otherwise refusals take only what is spare.
 	admitted := (q.samples[0].entered - q.samples[standingTicks].entered) / standingTicks
-	if q.pressure >= 2*pressureRise && float64(q.refused) > refusalsPerSend*float64(admitted) && from.refusals > stormRefusals && s.Waited > s.Timeout/4 {
+	storm := q.pressure >= 2*pressureRise && float64(q.refused) > refusalsPerSend*float64(admitted) && from.refusals > stormRefusals
+	returns := q.pressure > 1 && from.load > stormRefusals && share > 1.0/2 // the storm need not be paid for again
+	if (storm || returns) && s.Waited > s.Timeout/4 {
 		q.pressure = pressureSwamped
 		return Swamped
 	}

@@ -68,6 +68,11 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gRPC endpoint %s: %w", cfg.Addr, err)
 	}
+	return &Client{conn: conn, api: v2.NewMessagingServiceClient(conn), endpoints: endpoints, headers: cfg.Headers()}, nil
+}
+
+// Headers returns the metadata of a new client.
+func (cfg Config) Headers() metadata.MD {
 	date := time.Now().UTC().Format("20060102T150405Z")
 	headers := metadata.Pairs("x-mq-client-id", "quorate@"+rand.Text(), "x-mq-language", "GO", "x-mq-protocol", "v2",
 		"x-mq-client-version", "5.1.4", "x-mq-date-time", date)
@@ -76,7 +81,7 @@ func New(cfg Config) (*Client, error) {
 		mac.Write([]byte(date))
 		headers.Set("authorization", fmt.Sprintf("MQv2-HMAC-SHA1 Credential=%s, SignedHeaders=x-mq-date-time, Signature=%X", cfg.AccessKey, mac.Sum(nil)))
 	}
-	return &Client{conn: conn, api: v2.NewMessagingServiceClient(conn), endpoints: endpoints, headers: headers}, nil
+	return headers
 }
 
 // Endpoints converts host:port to the protocol's form.

@@ -45,7 +45,6 @@ func (s *Service) beginRPC(ctx context.Context, info *tap.Info) (context.Context
 	r := &rpc{Context: ctx, conn: p.AuthInfo.(*connection), header: info.Header}
 	switch info.FullMethodName {
 	case "/apache.rocketmq.v2.MessagingService/SendMessage":
-		r.conn.pace()
 		r.arrived, r.woke = time.Now(), r.conn.sends.woke
 		fallthrough
 	case "/apache.rocketmq.v2.MessagingService/AckMessage":

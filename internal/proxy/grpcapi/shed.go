@@ -16,9 +16,9 @@ import (
 const (
 	// callCost is what a gRPC send costs in the units of overload.Cost, which are remoting sends.
 	callCost = 4
-	// sendsPerTurn is how many sends a reader begins before it lets them, and other connections, run. A backlog then stays in its socket.
+	// callsPerTurn is how many unfinished calls make a reader let them, and other connections, run first. A backlog then stays in its socket.
 	// As goroutines it would delay each step of every call.
-	sendsPerTurn = 8
+	callsPerTurn = 8
 	// responseTime is what grpc-go gets to write the response of a call that has returned. It does not say when it has.
 	responseTime = 50 * time.Millisecond
 )
@@ -27,8 +27,7 @@ var errSwamped = errors.New("the proxy is overloaded, and this producer's sends 
 
 // sender is what a connection knows of its client's sends.
 type sender struct {
-	woke  time.Time // the reader's: its first read since the socket was last empty; zero while it is
-	begun int       // the reader's: sends since woke
+	woke time.Time // the reader's: its first read since the socket was last empty; zero while it is
 
 	swamped atomic.Bool  // no further send is admitted or read
 	pending atomic.Int32 // SendMessage calls that run
@@ -43,15 +42,15 @@ func (c *connection) noteInput(arrived bool) {
 	c.requests.setReading(arrived)
 	switch s := &c.sends; {
 	case !arrived:
-		s.woke, s.begun = time.Time{}, 0
+		s.woke = time.Time{}
 	case s.woke.IsZero():
 		s.woke = time.Now()
 	}
 }
 
-// pace runs on the reader for each send.
+// pace runs on the reader before it continues with a backlog.
 func (c *connection) pace() {
-	if c.sends.begun++; c.sends.begun%sendsPerTurn == 0 {
+	if c.requests.expected.Load()+c.sends.pending.Load() > callsPerTurn {
 		overload.Yield()
 	}
 }

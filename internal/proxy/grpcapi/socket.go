@@ -26,18 +26,21 @@ type rawSocket struct {
 	raw syscall.RawConn
 	// busy is called with true when input arrives, and with false before the reader waits for more.
 	busy func(bool)
+	// pace is called before a read that follows one which has filled the buffer.
+	pace func()
 
+	full   bool
 	buffer *[readBufferBytes]byte // nil unless there is unread input
 	unread []byte
 }
 
 // newRawSocket returns nc itself if it has no raw access.
-func newRawSocket(nc net.Conn, busy func(bool), logger *slog.Logger) net.Conn {
+func newRawSocket(nc net.Conn, busy func(bool), pace func(), logger *slog.Logger) net.Conn {
 	if raw := socket.Raw(nc); raw != nil {
 		if err := socket.LimitUnsent(raw, unsentBytesMax); err != nil {
 			logger.Debug("cannot limit the unsent bytes of a gRPC connection", "client", nc.RemoteAddr(), "error", err)
 		}
-		return &rawSocket{Conn: socket.Wrap(nc), raw: raw, busy: busy}
+		return &rawSocket{Conn: socket.Wrap(nc), raw: raw, busy: busy, pace: pace}
 	}
 	return nc
 }
@@ -58,6 +61,9 @@ func (s *rawSocket) Read(b []byte) (int, error) {
 
 // fill waits for input without a buffer.
 func (s *rawSocket) fill() (err error) {
+	if s.full {
+		s.pace()
+	}
 	waitErr := s.raw.Read(func(fd uintptr) bool {
 		buffer := readBuffers.Get().(*[readBufferBytes]byte)
 		n, again, readErr := socket.Read(fd, buffer[:])
@@ -66,6 +72,7 @@ func (s *rawSocket) fill() (err error) {
 		} else {
 			readBuffers.Put(buffer)
 		}
+		s.full = n == readBufferBytes
 		s.busy(n > 0)
 		return !again
 	})

@@ -81,7 +81,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		if a, ok := nc.(*adopted); ok {
 			nc, c.source, c.peeked = a.Conn, a.source, a.ahead
 		}
-		c.Conn = newRawSocket(nc, c.noteInput, l.logger)
+		c.Conn = newRawSocket(nc, c.noteInput, c.pace, l.logger)
 		if addr, err := netip.ParseAddrPort(nc.RemoteAddr().String()); err == nil {
 			c.socket = netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port())
 		}

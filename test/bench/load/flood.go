@@ -20,9 +20,8 @@ const (
 
 // Sender is one connection of a Flood.
 type Sender interface {
-	// Send does not block, however much is queued. It calls done exactly once, from another goroutine. The attempt began at born, and its
-	// application gives up at deadline.
-	Send(born, deadline time.Time, done func(Outcome))
+	// Send does not block, however much is queued. It calls done exactly once, from another goroutine. The attempt began at born.
+	Send(born time.Time, done func(Outcome))
 	Close() error
 }
 
@@ -81,7 +80,7 @@ func (f *Flood) Saturate(ctx context.Context, window int) {
 
 func (f *Flood) attempt(s Sender, born time.Time, attempts int, ended func()) {
 	deadline := born.Add(requestTimeout)
-	s.Send(born, deadline, func(o Outcome) {
+	s.Send(born, func(o Outcome) {
 		now := time.Now()
 		switch late := now.After(deadline) && !f.OwnTimeouts; {
 		case o == Acknowledged && !late:
@@ -99,6 +98,32 @@ func (f *Flood) attempt(s Sender, born time.Time, attempts int, ended func()) {
 		}
 		ended()
 	})
+}
+
+// AwaitNormal starts a send every 100 ms, on the connections in turn. It returns how long it took until the start of the first that was
+// acknowledged within half a second, or limit.
+func (f *Flood) AwaitNormal(limit time.Duration) time.Duration {
+	const interval, prompt = 100 * time.Millisecond, time.Second / 2
+	normal, began := make(chan time.Duration, limit/interval), time.Now()
+	for n := range cap(normal) {
+		born := time.Now()
+		f.pending.Add(1)
+		f.Senders[n%len(f.Senders)].Send(born, func(o Outcome) {
+			defer f.pending.Done()
+			if o != Acknowledged {
+				return
+			}
+			if f.InTime.Add(1); time.Since(born) < prompt {
+				normal <- born.Sub(began)
+			}
+		})
+		select {
+		case took := <-normal:
+			return took
+		case <-time.After(interval):
+		}
+	}
+	return limit
 }
 
 // Wait returns when every send has had its response, or its connection is closed.

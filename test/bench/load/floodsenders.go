@@ -4,49 +4,61 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 	"sync"
 	"time"
 
-	v2 "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/quorate/quorate/internal/client/grpcclient"
 	"github.com/quorate/quorate/internal/protocol"
 )
 
-// remotingSender connects again with the first send after its connection has ended.
-type remotingSender struct {
+// floodWire is the protocol of one connection.
+type floodWire interface {
+	// queue returns false after end.
+	queue(born time.Time, done func(Outcome)) bool
+	write(conn net.Conn)
+	read(conn net.Conn)
+	// end fails the unfinished sends.
+	end()
+}
+
+// reconnecting connects again with the first send after its connection has ended.
+type reconnecting struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	dial   func(context.Context) (net.Conn, error)
-	codec  func() *Send
+	wire   func() floodWire
 
 	mu   sync.Mutex
-	conn *floodConn
+	conn floodWire
 }
 
 // NewRemoting connects with TLS unless config is nil. codec is called for each connection.
 func NewRemoting(ctx context.Context, addr string, config *tls.Config, codec func() *Send) Sender {
+	return newReconnecting(ctx, addr, config, func() floodWire {
+		c := &floodConn{codec: codec(), pending: map[int]func(Outcome){}}
+		c.queued.L = &c.mu
+		return c
+	})
+}
+
+func newReconnecting(ctx context.Context, addr string, config *tls.Config, wire func() floodWire) Sender {
 	dial := (&net.Dialer{}).DialContext
 	if config != nil {
 		dial = (&tls.Dialer{Config: config}).DialContext
 	}
-	s := &remotingSender{codec: codec, dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) }}
+	s := &reconnecting{wire: wire, dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", addr) }}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	return s
 }
 
-func (s *remotingSender) Send(born, _ time.Time, done func(Outcome)) {
+func (s *reconnecting) Send(born time.Time, done func(Outcome)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn != nil && s.conn.queue(born, done) {
 		return
 	}
-	c := &floodConn{codec: s.codec(), pending: map[int]func(Outcome){}}
-	c.queued.L, s.conn = &c.mu, c
+	c := s.wire()
+	s.conn = c
 	c.queue(born, done)
 	go func() {
 		defer c.end()
@@ -61,7 +73,7 @@ func (s *remotingSender) Send(born, _ time.Time, done func(Outcome)) {
 	}()
 }
 
-func (s *remotingSender) Close() error {
+func (s *reconnecting) Close() error {
 	s.cancel()
 	return nil
 }
@@ -144,38 +156,4 @@ func (c *floodConn) end() {
 	for _, done := range pending {
 		done(Failed)
 	}
-}
-
-type grpcSender struct {
-	*grpcclient.Client
-	topic string
-	body  []byte
-}
-
-// DialGRPC returns once the endpoint knows the topic.
-func DialGRPC(ctx context.Context, cfg grpcclient.Config, topic string, bodyBytes int) (Sender, error) {
-	client, err := grpcclient.New(cfg)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := client.Route(ctx, topic); err != nil {
-		return nil, errors.Join(err, client.Close())
-	}
-	return &grpcSender{client, topic, make([]byte, bodyBytes)}, nil
-}
-
-func (s *grpcSender) Send(_, deadline time.Time, done func(Outcome)) {
-	go func() {
-		ctx, cancel := context.WithDeadline(context.Background(), deadline)
-		defer cancel()
-		_, err := s.Client.Send(ctx, grpcclient.NewMessage(s.topic, s.body))
-		switch refusal, responded := errors.AsType[*grpcclient.Error](err); {
-		case err == nil:
-			done(Acknowledged)
-		case responded && refusal.Code == v2.Code_TOO_MANY_REQUESTS, status.Code(err) == codes.ResourceExhausted:
-			done(Refused)
-		default:
-			done(Failed)
-		}
-	}()
 }
