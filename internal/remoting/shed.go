@@ -32,8 +32,8 @@ var (
 type sender struct {
 	load  overload.Sender
 	clock overload.Clock
-	woke  time.Time // of a socket: the first read since it was last empty; zero while it is
-	turn  time.Time // when the reader has to yield
+	input overload.Backlog // of a socket
+	turn  time.Time        // when the reader has to yield
 
 	began   bool // it has sent
 	returns bool // it continues for a connection that was closed as swamped
@@ -46,7 +46,10 @@ type sender struct {
 }
 
 // caughtUp notes that the socket is empty.
-func (s *sender) caughtUp() { s.woke, s.overdue, s.swamped = time.Time{}, false, false }
+func (s *sender) caughtUp() {
+	s.input.Empty()
+	s.overdue, s.swamped = false, false
+}
 
 // shedding is the state of a server that refuses sends under overload.
 type shedding struct {
@@ -63,8 +66,8 @@ type shedding struct {
 // beginRead returns the time at which the reader serves its bytes.
 func (c *Conn) beginRead() time.Time {
 	now, s := time.Now(), &c.sends
-	if s.woke.IsZero() {
-		s.woke, s.turn = now, now.Add(turnTime)
+	if s.input.Read(now) {
+		s.turn = now.Add(turnTime)
 	}
 	s.overdue = c.end.server && now.After(s.turn)
 	return now
@@ -98,7 +101,7 @@ func (x *Exchange) shed() bool {
 	}
 	send := overload.Send{Cost: overload.Cost(len(x.Command.Body)), Waited: c.waited(timing, x.Received), Timeout: s.timeout}
 	if timing.Left > 0 {
-		send.Timeout = timing.Left
+		send.Timeout, send.Screened = timing.Left, true
 	}
 	switch s.queue.Admit(&c.sends.load, send, x.Received) {
 	case overload.Admitted:
@@ -144,7 +147,7 @@ func (c *Conn) waited(t request.Timing, now time.Time) time.Duration {
 		clock = &carrier.sends.clock // a proxy has one clock for all its channels
 	}
 	age := clock.Age(t.SentMillis, now, s.counter.Shedding(now))
-	busy := now.Sub(carrier.sends.woke)
+	busy := now.Sub(carrier.sends.input.Since())
 	if c.sends.returns && now.Sub(c.born) < s.timeout {
 		busy += s.timeout // its sends have also waited for the former connection
 	}

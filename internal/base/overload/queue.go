@@ -5,7 +5,10 @@
 package overload
 
 import (
+	"cmp"
 	"math"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +48,8 @@ const (
 const (
 	firstLightest, firstHeaviest     = 0.95, 0.85
 	lastingLightest, lastingHeaviest = 0.75, 0.5
+	// staggerMax spreads the closing of connections. If all were closed at once, the server would be idle until they are back.
+	staggerMax = 0.15
 )
 
 // Cost is the work that a send of so many bytes stands for.
@@ -55,11 +60,14 @@ type Send struct {
 	Cost    int64
 	Waited  time.Duration // before it reached the queue
 	Timeout time.Duration // in which its sender needs the response, including Waited
+	// Screened says that a proxy has admitted the send. That keeps the queue short at no cost to this server, which only refuses the latest.
+	Screened bool
 }
 
 // Sender is the recent load that one client has put on one Queue. The zero value is ready. Its owner serializes the calls.
 type Sender struct {
 	load, refusals float64
+	stagger        float64 // is added to its limit after connections were closed
 	tick           int64
 }
 
@@ -141,7 +149,14 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 	defer q.mu.Unlock()
 	q.heaviest = max(q.heaviest, from.load, 1)
 	share := from.load / q.heaviest
-	limit := between(between(firstLightest, firstHeaviest, share), between(lastingLightest, lastingHeaviest, share), min(q.pressure, 1))
+	limit := between(firstLightest, firstHeaviest, share)
+	if !s.Screened {
+		limit = between(limit, between(lastingLightest, lastingHeaviest, share), min(q.pressure, 1))
+	}
+	if q.pressure > 1 && !s.Screened {
+		from.stagger = cmp.Or(from.stagger, staggerMax*rand.Float64())
+		limit += from.stagger
+	}
 	quiet := from.load+float64(s.Cost) < quietShare*q.heaviest && s.Waited < s.Timeout
 	if delay <= limit*float64(s.Timeout) || quiet {
 		return Admitted
@@ -152,7 +167,7 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 	admitted := (q.samples[0].entered - q.samples[standingTicks].entered) / standingTicks
 	storm := q.pressure >= 2*pressureRise && float64(q.refused) > refusalsPerSend*float64(admitted) && from.refusals > stormRefusals
 	returns := q.pressure > 1 && from.load > stormRefusals && share > 1.0/2 // the storm need not be paid for again
-	if (storm || returns) && s.Waited > s.Timeout/4 {
+	if (storm || returns) && !s.Screened && s.Waited > s.Timeout/4 {
 		q.pressure = pressureSwamped
 		return Swamped
 	}
@@ -183,11 +198,12 @@ func (q *Queue) measure(current int64, now time.Time) {
 	mean := perCost(oldest, q.samples[0])
 	switch {
 	case q.pressure == 0 && ended < oldest.entered:
-		fastest := mean // the other intervals may include a pause; it is 0 if nothing was served in one
-		for i := range standingTicks {
-			fastest = min(fastest, perCost(q.samples[i+1], q.samples[i]))
+		var each [standingTicks]int64
+		for i := range each {
+			each[i] = perCost(q.samples[i+1], q.samples[i])
 		}
-		q.perCost.Store(fastest)
+		slices.Sort(each[:])
+		q.perCost.Store(min(each[0], 1) * each[1]) // the slower half may include a pause; it is 0 if nothing was served in one
 	case q.pressure == 0:
 		q.perCost.Store(0)
 	case mean == 0: // a stall leaves the last rate in force

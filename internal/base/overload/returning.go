@@ -38,6 +38,7 @@ func (r *Returning) Recall(host netip.Addr, now time.Time) (Sender, Clock, bool)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if d, ok := r.hosts[host]; ok && now.Sub(d.at) <= AssumedTimeout {
+		d.load.stagger = 0
 		return d.load, d.clock, true
 	}
 	return Sender{}, Clock{}, false

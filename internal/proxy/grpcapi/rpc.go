@@ -17,7 +17,7 @@ type rpc struct {
 
 	conn          *connection
 	header        metadata.MD
-	arrived, woke time.Time     // of a send: when its header was read, and sender.woke at that time
+	arrived, woke time.Time     // of a send: when its header was read, and since when its socket had input
 	turn          time.Duration // how long a send has waited for its goroutine
 	expected      atomic.Bool   // counted by conn.requests
 	request       requestReader
@@ -45,7 +45,7 @@ func (s *Service) beginRPC(ctx context.Context, info *tap.Info) (context.Context
 	r := &rpc{Context: ctx, conn: p.AuthInfo.(*connection), header: info.Header}
 	switch info.FullMethodName {
 	case "/apache.rocketmq.v2.MessagingService/SendMessage":
-		r.arrived, r.woke = time.Now(), r.conn.sends.woke
+		r.arrived, r.woke = time.Now(), r.conn.sends.input.Since()
 		fallthrough
 	case "/apache.rocketmq.v2.MessagingService/AckMessage":
 		r.expected.Store(true)

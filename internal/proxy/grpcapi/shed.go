@@ -27,7 +27,7 @@ var errSwamped = errors.New("the proxy is overloaded, and this producer's sends 
 
 // sender is what a connection knows of its client's sends.
 type sender struct {
-	woke time.Time // the reader's: its first read since the socket was last empty; zero while it is
+	input overload.Backlog // the reader's
 
 	swamped atomic.Bool  // no further send is admitted or read
 	pending atomic.Int32 // SendMessage calls that run
@@ -40,11 +40,10 @@ type sender struct {
 // noteInput is called with true when input arrives, and with false before the reader waits for more.
 func (c *connection) noteInput(arrived bool) {
 	c.requests.setReading(arrived)
-	switch s := &c.sends; {
-	case !arrived:
-		s.woke = time.Time{}
-	case s.woke.IsZero():
-		s.woke = time.Now()
+	if arrived {
+		c.sends.input.Read(time.Now())
+	} else {
+		c.sends.input.Empty()
 	}
 }
 
