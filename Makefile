@@ -274,7 +274,7 @@ gen: test-binary
 
 check-gen: gen
 	cd $(PEERS) && $(GO) test -count=1 ./results
-	git diff --exit-code -- docs/request-codes.md $(STORE_FILES) docs/cli.md docs/configuration.md docs/resources.schema.json docs/development/benchmarks.md docs/development/benchmarks.svg deploy/helm/quorate/files
+	git diff --exit-code -- docs/request-codes.md $(STORE_FILES) docs/cli.md docs/configuration.md docs/resources.schema.json docs/development/benchmarks.md docs/development/benchmarks*.svg deploy/helm/quorate/files
 
 fix:
 	$(LINT) fmt

@@ -163,3 +163,23 @@ func TestBrokenTrunkRepeatsSendsAndRegistersConsumersAgain(t *testing.T) {
 		producer.result(id, protocol.Success)
 	})
 }
+
+func TestANewClientNeedsNoProbeWhileItsTrunkIsProven(t *testing.T) {
+	withBrokers(t, true, func(r *rig) {
+		first, second := r.producer(), r.connect()
+		second.send("1")
+		second.send("2")
+		accept(r.expect(a1, "1", "2")...)
+
+		id := first.send("refused")
+		refuse(r.expect(a1, "refused")[0], protocol.ServiceNotAvailable)
+		third := r.connect()
+		third.send("3")
+		third.send("4")
+		accept(r.expect(a1, "3")...)
+		accept(r.expect(a1, "4")...)
+		pass(50 * time.Millisecond)
+		accept(r.expect(a1, "refused")...)
+		first.result(id, protocol.Success)
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,19 +16,22 @@ import (
 
 	"github.com/quorate/quorate/internal/admin"
 	"github.com/quorate/quorate/test/bench/load"
+	"github.com/quorate/quorate/test/bench/results"
 	"github.com/quorate/quorate/test/process"
 )
 
 const (
 	// quietRate is the sends a second of the application that shares the servers with the flood.
 	quietRate = 20
+	// usualCores is the quota for which a bottleneck states its sends in flight.
+	usualCores = 0.2
 	// drainLimit ends the wait for the responses to a flood.
 	drainLimit = 20 * time.Second
 )
 
 // overloadRun offers servers more sends than they can carry.
 type overloadRun struct {
-	binary, dir           string
+	binary, dir, results  string
 	cores                 float64
 	factors               []float64
 	connections, attempts int
@@ -41,13 +45,14 @@ func overloadPart(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("overload", flag.ContinueOnError)
 	names := f.String("bottlenecks", "standalone,brokers,proxy,grpc", "servers to limit and flood; also rocketmq")
 	factors := f.String("offered", "0.8,2,5", "offered rates, as multiples of the capacity")
-	f.Float64Var(&r.cores, "cores", 0.2, "CPU quota of the limited servers; 0 for none")
+	f.Float64Var(&r.cores, "cores", usualCores, "CPU quota of the limited servers; 0 for none")
 	f.IntVar(&r.connections, "connections", 20, "connections of the flood")
 	f.IntVar(&r.attempts, "attempts", 3, "attempts of a simulated client's send")
 	f.DurationVar(&r.length, "d", 20*time.Second, "length of each flood")
-	f.IntVar(&r.java, "java", 0, "connections of the flood that are official Java clients; only those are measured")
+	f.IntVar(&r.java, "java", 0, "connections of the flood that are official Java clients")
 	f.BoolVar(&r.disturb, "disturb", false, "send in bursts, and kill the master of a cluster; takes one offered rate")
 	f.BoolVar(&r.verbose, "v", false, "print the outcomes of each second")
+	f.StringVar(&r.results, "results", "", "JSON file that gets the curves of standalone and rocketmq")
 	f.StringVar(&r.dir, "dir", "", "directory that keeps the servers' logs; default a temporary one")
 	if err := f.Parse(args); err != nil {
 		return err
@@ -108,6 +113,7 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 		return err
 	}
 	if r.cores > 0 {
+		b.inFlight = int(float64(b.inFlight) * min(r.cores/usualCores, 1))
 		if err := throttle(&undo, r.cores, b.limited...); err != nil {
 			return err
 		}
@@ -123,12 +129,17 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 	if r.verbose {
 		fmt.Printf("%.0f/s with %d in flight, and %.0f/s with %d\n", small, b.inFlight/3, large, b.inFlight)
 	}
+	curve := results.Curve{Capacity: math.Round(capacity), Offered: r.factors}
 	for _, factor := range r.factors {
-		row, err := r.flood(ctx, b, capacity, factor)
+		inTime, row, err := r.flood(ctx, b, capacity, factor)
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %.0f/s | %g× | %s |\n", name, capacity, factor, row)
+		fmt.Printf("| %s | %.0f/s | %g× | %.2f%s |\n", name, capacity, factor, inTime, row)
+		curve.Acknowledged = append(curve.Acknowledged, math.Round(100*inTime)/100)
+	}
+	if system := map[string]string{"standalone": results.Quorate, "rocketmq": results.RocketMQ}[name]; system != "" && r.results != "" {
+		return results.UpdateCurve(r.results, system, curve)
 	}
 	return nil
 }
@@ -143,25 +154,31 @@ func (r *overloadRun) capacity(ctx context.Context, b *bottleneck, connections i
 	}
 	running, stop := context.WithCancel(ctx)
 	f.Saturate(running, max(b.inFlight/r.connections, 1))
-	rate, err := secondHalf(ctx, f, d)
+	rates, err := secondHalf(ctx, d, f)
 	stop()
 	f.Wait()
-	if err == nil && rate == 0 {
+	if err == nil && rates[0] == 0 {
 		err = fmt.Errorf("no send succeeds: %d were refused, and %d failed", f.Refusals.Load(), f.Failures.Load())
 	}
-	return rate, err
+	return rates[0], err
 }
 
-// secondHalf waits for d, and returns the sends a second that were acknowledged in time in its second half.
-func secondHalf(ctx context.Context, f *load.Flood, d time.Duration) (float64, error) {
+// secondHalf waits for d, and returns each flood's sends a second that were acknowledged in time in its second half.
+func secondHalf(ctx context.Context, d time.Duration, floods ...*load.Flood) ([]float64, error) {
 	err := pause(ctx, d/2)
-	before, began := f.InTime.Load(), time.Now()
+	rates, began := make([]float64, len(floods)), time.Now()
+	for i, f := range floods {
+		rates[i] = float64(f.InTime.Load())
+	}
 	err = errors.Join(err, pause(ctx, d/2))
-	return float64(f.InTime.Load()-before) / time.Since(began).Seconds(), err
+	for i, f := range floods {
+		rates[i] = (float64(f.InTime.Load()) - rates[i]) / time.Since(began).Seconds()
+	}
+	return rates, err
 }
 
-// flood returns the cells of one result.
-func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor float64) (_ string, err error) {
+// flood returns the part of the capacity that was acknowledged in time, and the rest of its row.
+func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor float64) (inTime float64, _ string, err error) {
 	var undo cleanup
 	defer func() { err = errors.Join(err, undo.run()) }()
 	measured := cmp.Or(r.java, r.connections)
@@ -171,7 +188,7 @@ func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor
 	quiet, errQuiet := r.connect(ctx, b, secondTopic, 1, r.java > 0, &undo)
 	before, errBefore := storedIn(ctx, b.admin)
 	if err := errors.Join(errHeavy, errRest, errQuiet, errBefore); err != nil {
-		return "", err
+		return 0, "", err
 	}
 	running, stop := context.WithTimeout(ctx, r.length)
 	defer stop()
@@ -186,9 +203,9 @@ func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor
 	if r.verbose {
 		go printSeconds(running, heavy, quiet)
 	}
-	rate, err := secondHalf(ctx, heavy, r.length)
+	acknowledged, err := secondHalf(ctx, r.length, heavy, rest)
 	if err != nil {
-		return "", err
+		return 0, "", err
 	}
 	offers.Wait()
 	normal := heavy.AwaitNormal(drainLimit)
@@ -202,12 +219,15 @@ func (r *overloadRun) flood(ctx context.Context, b *bottleneck, capacity, factor
 	select {
 	case <-drained:
 	case <-time.After(drainLimit):
-		return "", errors.New("some sends never end")
+		return 0, "", errors.New("some sends never end")
 	}
 	after, err := storedIn(ctx, b.admin)
-	acknowledged := heavy.InTime.Load()
-	return fmt.Sprintf("%.2f | %.2f%% | %.2f%% | %.2f%% | %.1f%% | %.1f s", rate/share, percentOfAll(heavy, heavy.Refusals.Load()), percentOfAll(heavy, heavy.Failures.Load()),
-		100*float64(after-before-acknowledged)/float64(max(acknowledged, 1)), percentOfAll(quiet, quiet.InTime.Load()), normal.Seconds()), err
+	java, seen := "", heavy.InTime.Load()
+	if r.java > 0 {
+		java = fmt.Sprintf(" (Java: %.2f)", acknowledged[0]/share)
+	}
+	return (acknowledged[0] + acknowledged[1]) / capacity, fmt.Sprintf("%s | %.2f%% | %.2f%% | %.2f%% | %.1f%% | %.1f s", java, percentOfAll(heavy, heavy.Refusals.Load()), percentOfAll(heavy, heavy.Failures.Load()),
+		100*float64(after-before-seen)/float64(max(seen, 1)), percentOfAll(quiet, quiet.InTime.Load()), normal.Seconds()), err
 }
 
 func printSeconds(ctx context.Context, heavy, quiet *load.Flood) {

@@ -155,7 +155,7 @@ func (f *flood) read(r *bufio.Reader, queue int) {
 			f.acked.Add(1)
 		case resp.Code == int32(protocol.Success):
 			f.g.t.Errorf("incomplete acknowledgement %q", frame)
-		case bytes.Contains(resp.Remark, []byte("was not stored")):
+		case resp.Code == int32(protocol.SystemBusy) && bytes.Contains(resp.Remark, []byte("was not stored")):
 			f.unstored[queue][resp.Opaque] = true
 			f.refused.Add(1)
 		}

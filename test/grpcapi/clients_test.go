@@ -96,7 +96,7 @@ func TestClientsAppearInAdminTools(t *testing.T) {
 		producers, err := s.admin.Producers(t.Context(), topic, topic)
 		return err == nil && len(producers) == 1 && producers[0].ClientID == "producer"
 	})
-	s.telemetry(consumerSettings())
+	s.with("x-mq-client-id", "client-2").telemetry(consumerSettings())
 	s.awaitConsumers(addr, 1)
 	require.NoError(t, s.conn.Close())
 	s.awaitConsumers(addr, 0)
@@ -163,4 +163,21 @@ func TestAdminCommandsReachTheConsumer(t *testing.T) {
 	require.Equal(t, "main()", *info.Jstack)
 	require.Equal(t, []string{"x", "y"}, info.SubscriptionSet[0].TagsSet)
 	require.Equal(t, []string{"CR_LATER", "probe"}, []string{result.ConsumeResult, result.Remark})
+}
+
+// Java's close() would wait for that stream for ever.
+func TestAStoppingClientCannotReplaceItsLostStream(t *testing.T) {
+	t.Parallel()
+	s := start(t, nil)
+	s.telemetry(producerSettings())
+	require.NoError(t, s.conn.Close())
+	s.awaitMetric("grpc_telemetry_streams", 0)
+	s.awaitMetric("grpc_connections", 0)
+	s = s.connect()
+	expect(s, pb.Code_OK, s.NotifyClientTermination, &pb.NotifyClientTerminationRequest{})
+	late, err := s.Telemetry(s.ctx())
+	require.NoError(t, err)
+	require.NoError(t, late.Send(producerSettings()))
+	_, err = late.Recv()
+	require.ErrorContains(t, err, "termination")
 }

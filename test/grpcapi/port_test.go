@@ -69,7 +69,7 @@ func TestBothPortsShareClientsAndLimits(t *testing.T) {
 	require.Equal(t, codes.Unavailable, status.Code(err))
 	s.eventually(func() bool { return strings.Contains(s.log.String(), "proxyConnectionsMax") }) // logged after the close
 
-	stream, _ := other.telemetry(consumerSettings())
+	stream, _ := other.with("x-mq-client-id", "client-2").telemetry(consumerSettings())
 	s.stop()
 	_, err = stream.Recv()
 	require.Equal(t, codes.Unavailable, status.Code(err))

@@ -155,7 +155,7 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 	}
 	if q.pressure > 1 && !s.Screened {
 		from.stagger = cmp.Or(from.stagger, staggerMax*rand.Float64())
-		limit += from.stagger
+		limit += from.stagger * share
 	}
 	quiet := from.load+float64(s.Cost) < quietShare*q.heaviest && s.Waited < s.Timeout
 	if delay <= limit*float64(s.Timeout) || quiet {

@@ -218,6 +218,18 @@ func TestOnlyALastingStormOfLateSendsSwampsAServer(t *testing.T) {
 	}
 }
 
+func TestAfterClosingOnlyAHeavyUnscreenedSenderIsClosedAtOnce(t *testing.T) {
+	s, late := newServer(), Send{Cost: 1, Waited: 2400 * time.Millisecond, Timeout: AssumedTimeout}
+	s.queue.pressure = pressureSwamped
+	require.Equal(t, Swamped, s.queue.Admit(&Sender{load: 1000}, late, s.now))
+	require.Equal(t, Refused, s.queue.Admit(&Sender{load: 400}, late, s.now))
+	require.Equal(t, Admitted, s.queue.Admit(&Sender{load: 10}, late, s.now))
+	late.Screened = true
+	require.Equal(t, Admitted, s.queue.Admit(&Sender{load: 1000}, late, s.now))
+	late.Waited = AssumedTimeout
+	require.Equal(t, Refused, s.queue.Admit(&Sender{load: 1000}, late, s.now))
+}
+
 func TestAgeIgnoresTheOffsetOfThePeersClock(t *testing.T) {
 	now := time.UnixMilli(1_800_000_000_000)
 	for _, offset := range []time.Duration{0, time.Hour, -time.Hour} {

@@ -364,6 +364,8 @@ func (l *link) fail(r *request) {
 	}
 	err, detail := ErrUnavailable, "no response in time"
 	switch {
+	case r.refusal != nil && r.uncertain:
+		detail = "the last attempt was refused with: " + string(r.refusal.Remark)
 	case r.refusal != nil:
 		detail = string(r.refusal.Remark)
 	case l.forwarder.draining.Load():

@@ -54,7 +54,7 @@ type client struct {
 	streams              []*telemetry      // open, oldest first
 	streamConn           *connection       // of the stream that ended last
 	terminated           chan struct{}     // closed and replaced by NotifyClientTermination
-	terminatedAt         time.Time
+	terminatedAt         time.Time         // of a termination that came while it had no stream
 
 	registering sync.Mutex // orders heartbeats; taken before mu
 	registered  registration

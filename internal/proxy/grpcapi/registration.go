@@ -45,7 +45,9 @@ func (s *Service) NotifyClientTermination(ctx context.Context, req *pb.NotifyCli
 		group := cmp.Or(c.group, cl.group)
 		close(cl.terminated)
 		cl.kind, cl.group, cl.terminated = 0, "", make(chan struct{})
-		cl.terminatedAt = time.Now()
+		if len(cl.streams) == 0 {
+			cl.terminatedAt = time.Now()
+		}
 		clear(cl.subscriptions)
 		clear(cl.published)
 		cl.mu.Unlock()

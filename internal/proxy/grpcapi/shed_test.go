@@ -25,13 +25,11 @@ func sheddingService() (*Service, *connection) {
 
 // offerSend reads a send that was born age ago, and has the SDKs' default timeout.
 func offerSend(s *Service, c *connection, age time.Duration) error {
-	if c.noteInput(true); s.skips(c) {
-		return errSkipped
-	}
+	c.noteInput(true)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	m := &pb.Message{SystemProperties: &pb.SystemProperties{BornTimestamp: timestamppb.New(time.Now().Add(-age))}}
-	return s.admit(&rpc{Context: ctx, conn: c, arrived: time.Now(), woke: c.sends.woke}, m)
+	return s.admit(&rpc{Context: ctx, conn: c, arrived: time.Now(), woke: c.sends.input.Since()}, m)
 }
 
 func TestOnlyASendThatTheProxyHasKeptWaitingIsShed(t *testing.T) {
@@ -54,35 +52,43 @@ func TestASlowUploadCountsOnce(t *testing.T) {
 		require.NoError(t, offerSend(s, c, 0))
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		r, born := &rpc{Context: ctx, conn: c, arrived: time.Now(), woke: c.sends.woke}, timestamppb.Now()
+		r, born := &rpc{Context: ctx, conn: c, arrived: time.Now(), woke: c.sends.input.Since()}, timestamppb.Now()
 		r.started()
 		time.Sleep(2400 * time.Millisecond)
 		require.NoError(t, s.admit(r, &pb.Message{SystemProperties: &pb.SystemProperties{BornTimestamp: born}}))
 	})
 }
 
-func TestALateBacklogIsSkippedAndOnlyAProducerIsClosed(t *testing.T) {
+func TestOnlyAProducerWithALateBacklogIsClosedAfterItsResponses(t *testing.T) {
 	for _, consumes := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			s, c := sheddingService()
 			if consumes {
 				c.receives.Add(1)
 			}
-			flood := func(d time.Duration) (last error) {
-				for range d / (10 * time.Millisecond) {
-					time.Sleep(10 * time.Millisecond)
-					last = offerSend(s, c, time.Minute)
-				}
-				return last
-			}
 			require.NoError(t, offerSend(s, c, 0))
-			require.ErrorIs(t, flood(3500*time.Millisecond), errSkipped)
-			require.False(t, c.closed.Load())
+			var last error
+			for range 400 {
+				time.Sleep(10 * time.Millisecond)
+				last = offerSend(s, c, time.Minute)
+			}
+			require.ErrorIs(t, last, forward.ErrOverloaded)
+			require.Equal(t, !consumes, c.sends.swamped.Load())
+			if consumes {
+				return
+			}
+			require.ErrorIs(t, offerSend(s, c, 0), forward.ErrOverloaded, "its response might be lost")
 
-			c.noteInput(false)
-			require.NoError(t, offerSend(s, c, 0), "the reader has caught up")
-			require.ErrorIs(t, flood(5*time.Second), errSkipped)
-			require.Equal(t, !consumes, c.closed.Load())
+			c.sends.pending.Add(1)
+			ended := make(chan error, 1)
+			go func() {
+				_, err := c.Read(make([]byte, 1))
+				ended <- err
+			}()
+			time.Sleep(time.Second)
+			require.Empty(t, ended)
+			c.sends.pending.Add(-1)
+			require.ErrorIs(t, <-ended, errSwamped)
 		})
 	}
 }

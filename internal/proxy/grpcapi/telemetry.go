@@ -55,9 +55,6 @@ type telemetry struct {
 func (s *Service) Telemetry(stream pb.MessagingService_TelemetryServer) error {
 	ctx := stream.Context()
 	result := s.serve(ctx, target{}, func(c *call) error {
-		if c.client.stopping() {
-			return errTerminated
-		}
 		t := &telemetry{forwarder: s.deps.Forwarder, ready: lifecycle.NewSignal(), done: make(chan struct{})}
 		defer c.closeTelemetry(t)
 		return c.runTelemetry(ctx, t, stream)
@@ -87,7 +84,9 @@ func (c *call) runTelemetry(ctx context.Context, t *telemetry, stream pb.Messagi
 	for err == nil {
 		select {
 		case in := <-settings:
-			if err = c.awaitSettings(ctx, in, t); err == nil {
+			if err = c.awaitSettings(ctx, in, t); err == nil && c.client.stopping() {
+				err = errTerminated
+			} else if err == nil {
 				err = stream.Send(&pb.TelemetryCommand{Status: statusOK, Command: &pb.TelemetryCommand_Settings{Settings: in}})
 			}
 		case <-t.ready:

@@ -23,10 +23,11 @@ const (
 // products are the systems of the peer comparison, in display order.
 var products = []string{Quorate, Kafka, RocketMQ, NATS}
 
-// File holds the two comparisons, which are measured separately.
+// File holds the comparisons, which are measured separately.
 type File struct {
-	Peers   []Workload `json:"peers"`
-	Ceiling []Workload `json:"ceiling"`
+	Peers    []Workload       `json:"peers"`
+	Ceiling  []Workload       `json:"ceiling"`
+	Overload map[string]Curve `json:"overload,omitzero"`
 }
 
 // Workload is the result of interleaved passes of several systems.
@@ -83,16 +84,22 @@ func Read(path string) (f File, err error) {
 
 // Update replaces one workload of the peer or ceiling comparison, and keeps all others.
 func Update(path string, peers bool, w Workload) error {
+	return update(path, func(f *File) {
+		list := &f.Ceiling
+		if peers {
+			list = &f.Peers
+		}
+		*list = append(slices.DeleteFunc(*list, func(old Workload) bool { return old.Name == w.Name }), w)
+		slices.SortFunc(*list, func(a, b Workload) int { return a.Order - b.Order })
+	})
+}
+
+func update(path string, change func(*File)) error {
 	f, err := Read(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	list := &f.Ceiling
-	if peers {
-		list = &f.Peers
-	}
-	*list = append(slices.DeleteFunc(*list, func(old Workload) bool { return old.Name == w.Name }), w)
-	slices.SortFunc(*list, func(a, b Workload) int { return a.Order - b.Order })
+	change(&f)
 	data, err := json.MarshalIndent(f, "", "\t")
 	if err != nil {
 		return err

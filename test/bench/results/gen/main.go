@@ -1,4 +1,4 @@
-// Command gen renders benchmarks.json into benchmarks.svg and the tables of benchmarks.md.
+// Command gen renders benchmarks.json into benchmarks.svg, benchmarks-overload.svg and the tables of benchmarks.md.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	docs := flag.String("docs", "../../docs/development", "directory of the three files")
+	docs := flag.String("docs", "../../docs/development", "directory of these files")
 	flag.Parse()
 	if err := generate(filepath.Join(*docs, "benchmarks")); err != nil {
 		fmt.Fprintln(os.Stderr, "gen:", err)
@@ -33,5 +33,6 @@ func generate(base string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile(base+".md", []byte(page), 0o600), os.WriteFile(base+".svg", []byte(f.Chart()), 0o600))
+	return errors.Join(os.WriteFile(base+".md", []byte(page), 0o600), os.WriteFile(base+".svg", []byte(f.Chart()), 0o600),
+		os.WriteFile(base+"-overload.svg", []byte(f.OverloadChart()), 0o600))
 }
