@@ -27,6 +27,7 @@ type mode struct {
 	flush  bool // before the answer, on every disk that counts
 	acl    bool // RocketMQ enforces ACL 2.0
 	timers bool // RocketMQ runs its timer wheel
+	sheds  bool // RocketMQ keeps its default busy timeouts
 }
 
 var (

@@ -53,12 +53,14 @@ func startBottleneck(ctx context.Context, name, binary, dir string, undo *cleanu
 		undo.kill(s.Process)
 		return singleBroker(ctx, binary, &remotingSystem{broker: s.Broker, nameServer: s.NameServer, main: s.Process}, time.Second, undo)
 	case "rocketmq":
-		s, err := startJava(ctx, dir, cached)
+		s, err := startJava(ctx, dir, mode{copies: 1, needed: 1, sheds: true})
 		if err != nil {
 			return nil, err
 		}
 		undo.add(s.Stop)
-		return singleBroker(ctx, binary, &s.remotingSystem, time.Minute, undo)
+		b, err := singleBroker(ctx, binary, &s.remotingSystem, time.Minute, undo)
+		b.inFlight /= 4 // more would queue for longer than it allows
+		return b, err
 	case "brokers", "proxy", "grpc":
 		return securedBottleneck(ctx, name, binary, dir, undo)
 	}

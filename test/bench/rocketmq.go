@@ -93,6 +93,9 @@ func rocketMQKeys(m mode, id int) map[string]string {
 	maps.Copy(keys, m.keys(id))
 	maps.Copy(keys, largePulls)
 	keys["defaultTopicQueueNums"] = "8"
+	if m.sheds {
+		keys["waitTimeMillsInSendQueue"], keys["osPageCacheBusyTimeOutMills"] = "200", "1000"
+	}
 	if m.acl {
 		maps.Copy(keys, aclKeys)
 	}

@@ -48,8 +48,9 @@ const (
 const (
 	firstLightest, firstHeaviest     = 0.95, 0.85
 	lastingLightest, lastingHeaviest = 0.75, 0.5
-	// staggerMax spreads the closing of connections. If all were closed at once, the server would be idle until they are back.
-	staggerMax = 0.15
+	// Once connections are being closed, each has its own limit in this range around lastingHeaviest. If all were closed at once, the
+	// server would be idle until they are back.
+	staggerMin, staggerMax = -0.1, 0.05
 )
 
 // Cost is the work that a send of so many bytes stands for.
@@ -123,7 +124,7 @@ func (q *Queue) Admit(from *Sender, s Send, now time.Time) Verdict {
 	if perCost := q.perCost.Load(); perCost > 0 {
 		delay += float64(perCost) * float64(q.InFlight())
 	}
-	if delay > lastingHeaviest*float64(s.Timeout) {
+	if delay > (lastingHeaviest+staggerMin)*float64(s.Timeout) {
 		if v := q.judge(from, s, delay); v != Admitted {
 			q.shed.Add(now)
 			return v
@@ -154,7 +155,7 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 		limit = between(limit, between(lastingLightest, lastingHeaviest, share), min(q.pressure, 1))
 	}
 	if q.pressure > 1 && !s.Screened {
-		from.stagger = cmp.Or(from.stagger, staggerMax*rand.Float64())
+		from.stagger = cmp.Or(from.stagger, between(staggerMin, staggerMax, rand.Float64()))
 		limit += from.stagger * share
 	}
 	quiet := from.load+float64(s.Cost) < quietShare*q.heaviest && s.Waited < s.Timeout
