@@ -32,8 +32,11 @@ func NewGRPC(ctx context.Context, cfg grpcclient.Config, topic string, bodyBytes
 	config := cfg.TLS.Clone()
 	config.NextProtos = []string{http2.NextProtoTLS}
 	fields := []hpack.HeaderField{
-		{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "https"}, {Name: ":authority", Value: cfg.Addr},
-		{Name: ":path", Value: "/apache.rocketmq.v2.MessagingService/SendMessage"}, {Name: "content-type", Value: "application/grpc"},
+		{Name: ":method", Value: "POST"},
+		{Name: ":scheme", Value: "https"},
+		{Name: ":authority", Value: cfg.Addr},
+		{Name: ":path", Value: "/apache.rocketmq.v2.MessagingService/SendMessage"},
+		{Name: "content-type", Value: "application/grpc"},
 	}
 	for name, values := range cfg.Headers() {
 		fields = append(fields, hpack.HeaderField{Name: name, Value: values[0]})
