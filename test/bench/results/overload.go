@@ -46,7 +46,7 @@ func (f File) OverloadChart() string {
 			dots += fmt.Sprintf(`<circle class="%s" cx="%.0f" cy="%.0f" r="5"/>`, name, x, y)
 		}
 		fmt.Fprintf(&b, "<path d=\"%s\" fill=\"none\" opacity=\".5\"/>%s\n", line, dots)
-		fmt.Fprintf(&b, "<circle class=\"%s\" cx=\"%d\" cy=\"66\" r=\"5\"/><text x=\"%d\" y=\"70\">%s, with a capacity of %s thousand a second</text>\n",
+		fmt.Fprintf(&b, "<circle class=\"%s\" cx=\"%d\" cy=\"66\" r=\"5\"/><text x=\"%d\" y=\"70\">%s: capacity %s thousand a second</text>\n",
 			name, legend+5, legend+16, name, short(c.Capacity/1e3))
 		legend += 315
 	}
@@ -54,7 +54,7 @@ func (f File) OverloadChart() string {
 <title>Acknowledged against offered sends of Quorate and RocketMQ</title>
 %s
 <rect class="page" width="100%%" height="100%%" rx="6"/>
-<text class="bold title" x="%[2]d" y="26">Sends acknowledged within 3 s, as a multiple of the system's own capacity</text>
+<text class="bold title" x="%[2]d" y="26">Sends acknowledged within 3 s ÷ the system's capacity</text>
 <text x="%[2]d" y="45">One broker with a fifth of a core, and messages of 1 KiB.</text>
 <text x="335" y="348" text-anchor="middle">Offered sends, as a multiple of the capacity</text>
 %s</svg>
