@@ -34,6 +34,8 @@ const (
 	quietShare = 1.0 / 8
 	// stormRefusals is how many recent refusals cost about as much as a new connection with its TLS handshake.
 	stormRefusals = 128
+	// requestCostMax is the most that one request counts toward stormRefusals. It is the cost of a small gRPC call.
+	requestCostMax = 4
 	// decay is the part of a sender's load that remains after a tick, so that the load reflects the last two seconds.
 	decay = 0.875
 	// unitBytes is the size of a body that costs about as much as the request around it.
@@ -67,9 +69,11 @@ type Send struct {
 
 // Sender is the recent load that one client has put on one Queue. The zero value is ready. Its owner serializes the calls.
 type Sender struct {
-	load, refusals float64
-	stagger        float64 // is added to its limit after connections were closed
-	tick           int64
+	load float64 // cost
+	// sends and refusals count requests. A few large ones are no backlog that closing a connection would remove.
+	sends, refusals float64
+	stagger         float64 // is added to its limit after connections were closed
+	tick            int64
 }
 
 // Verdict is the decision on a send.
@@ -118,7 +122,7 @@ func (q *Queue) Admit(from *Sender, s Send, now time.Time) Verdict {
 	}
 	if current > from.tick {
 		left := math.Pow(decay, float64(current-from.tick))
-		from.load, from.refusals, from.tick = from.load*left, from.refusals*left, current
+		from.load, from.sends, from.refusals, from.tick = from.load*left, from.sends*left, from.refusals*left, current
 	}
 	delay := float64(s.Waited)
 	if perCost := q.perCost.Load(); perCost > 0 {
@@ -131,6 +135,7 @@ func (q *Queue) Admit(from *Sender, s Send, now time.Time) Verdict {
 		}
 	}
 	from.load += float64(s.Cost)
+	from.sends += float64(min(s.Cost, requestCostMax))
 	q.entered.Add(s.Cost)
 	return Admitted
 }
@@ -163,11 +168,11 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 		return Admitted
 	}
 	q.refused += s.Cost
-	from.refusals += float64(s.Cost)
+	from.refusals += float64(min(s.Cost, requestCostMax))
 	// A send that has waited before it was read shows that the readers lack CPU time. Otherwise refusals take only what is spare.
 	admitted := (q.samples[0].entered - q.samples[standingTicks].entered) / standingTicks
 	storm := q.pressure >= 2*pressureRise && float64(q.refused) > refusalsPerSend*float64(admitted) && from.refusals > stormRefusals
-	returns := q.pressure > 1 && from.load > stormRefusals && share > 1.0/2 // the storm need not be paid for again
+	returns := q.pressure > 1 && from.sends > stormRefusals && share > 1.0/2 // the storm need not be paid for again
 	if (storm || returns) && !s.Screened && s.Waited > s.Timeout/4 {
 		q.pressure = pressureSwamped
 		return Swamped

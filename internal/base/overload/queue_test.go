@@ -221,13 +221,18 @@ func TestOnlyALastingStormOfLateSendsSwampsAServer(t *testing.T) {
 func TestAfterClosingOnlyAHeavyUnscreenedSenderIsClosedAtOnce(t *testing.T) {
 	s, late := newServer(), Send{Cost: 1, Waited: 2400 * time.Millisecond, Timeout: AssumedTimeout}
 	s.queue.pressure = pressureSwamped
-	require.Equal(t, Swamped, s.queue.Admit(&Sender{load: 1000}, late, s.now))
-	require.Equal(t, Refused, s.queue.Admit(&Sender{load: 400}, late, s.now))
+	require.Equal(t, Swamped, s.queue.Admit(&Sender{load: 1000, sends: 1000}, late, s.now))
+	large, from := late, &Sender{load: 1000, sends: 1}
+	large.Cost = Cost(4 << 20)
+	for range 24 {
+		require.Equal(t, Refused, s.queue.Admit(from, large, s.now), "threads that wait for their large sends")
+	}
+	require.Equal(t, Refused, s.queue.Admit(&Sender{load: 400, sends: 400}, late, s.now))
 	require.Equal(t, Admitted, s.queue.Admit(&Sender{load: 10}, late, s.now))
 	late.Screened = true
 	require.Equal(t, Admitted, s.queue.Admit(&Sender{load: 1000}, late, s.now))
 	late.Waited = AssumedTimeout
-	require.Equal(t, Refused, s.queue.Admit(&Sender{load: 1000}, late, s.now))
+	require.Equal(t, Refused, s.queue.Admit(&Sender{load: 1000, sends: 1000}, late, s.now))
 }
 
 func TestAgeIgnoresTheOffsetOfThePeersClock(t *testing.T) {

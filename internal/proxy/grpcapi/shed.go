@@ -29,6 +29,7 @@ var errSwamped = errors.New("the proxy is overloaded, and this producer's sends 
 type sender struct {
 	input overload.Backlog // the reader's
 
+	commits atomic.Bool  // it ends transactions, which closing it would fail
 	swamped atomic.Bool  // no further send is admitted or read
 	pending atomic.Int32 // SendMessage calls that run
 
@@ -95,7 +96,7 @@ func (s *Service) admit(r *rpc, first *pb.Message) error {
 		s.late.Served(callCost) // the forwarder counts it from here on
 		return nil
 	case overload.Swamped:
-		if r.conn.receives.Load() == 0 {
+		if r.conn.receives.Load() == 0 && !from.commits.Load() {
 			from.swamped.Store(true)
 			s.deps.Logger.Warn("closing a gRPC connection", "client", r.conn.source, "error", errSwamped)
 		}

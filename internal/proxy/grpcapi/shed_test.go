@@ -10,6 +10,8 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/tap"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/quorate/quorate/internal/base/overload"
@@ -60,12 +62,14 @@ func TestASlowUploadCountsOnce(t *testing.T) {
 }
 
 func TestOnlyAProducerWithALateBacklogIsClosedAfterItsResponses(t *testing.T) {
-	for _, consumes := range []bool{false, true} {
+	for _, also := range []string{"", "ReceiveMessage", "EndTransaction"} {
 		synctest.Test(t, func(t *testing.T) {
 			s, c := sheddingService()
-			if consumes {
+			if also == "ReceiveMessage" {
 				c.receives.Add(1)
 			}
+			_, err := s.beginRPC(peer.NewContext(t.Context(), &peer.Peer{AuthInfo: c}), &tap.Info{FullMethodName: "/apache.rocketmq.v2.MessagingService/" + also})
+			require.NoError(t, err)
 			require.NoError(t, offerSend(s, c, 0))
 			var last error
 			for range 400 {
@@ -73,8 +77,8 @@ func TestOnlyAProducerWithALateBacklogIsClosedAfterItsResponses(t *testing.T) {
 				last = offerSend(s, c, time.Minute)
 			}
 			require.ErrorIs(t, last, forward.ErrOverloaded)
-			require.Equal(t, !consumes, c.sends.swamped.Load())
-			if consumes {
+			require.Equal(t, also == "", c.sends.swamped.Load())
+			if also != "" {
 				return
 			}
 			require.ErrorIs(t, offerSend(s, c, 0), forward.ErrOverloaded, "its response might be lost")
