@@ -102,7 +102,6 @@ func (r *embedded) kill() {
 	if r.node.role == controller { // Raft flushes every write, so closing its files changes nothing, and a restart needs their lock
 		require.NoError(c, <-stopped)
 	}
-	synctest.Wait() // clients have seen the resets, so that a request after a restart gets a new connection
 }
 
 // Write receives the node's log.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -38,6 +39,7 @@ func (g *group) crashAfterSends() (checkpoints [][]byte) {
 	g.send(10)
 	g.awaitEqual()
 	g.Nodes[0].PowerCut(func() bool { return true })
+	synctest.Wait() // the test's client sees the reset, so that its next request gets a new connection
 	g.writeFile(0, "checkpoint", checkpoints[0])
 	return checkpoints
 }
