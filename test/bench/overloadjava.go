@@ -34,8 +34,7 @@ func (b *bottleneck) startJavaClient(ctx context.Context, dir string, undo *clea
 	if err != nil {
 		return err
 	}
-	// The clients log each failed send, which would take more CPU time than sending.
-	options := append([]string{"-Drocketmq.log.level=OFF", "-Xmx6g", "--sun-misc-unsafe-memory-access=allow", "--enable-native-access=ALL-UNNAMED"}, b.javaOptions...)
+	options := append([]string{"-Xmx6g", "--sun-misc-unsafe-memory-access=allow", "--enable-native-access=ALL-UNNAMED"}, b.javaOptions...)
 	client, err := startClient(ctx, dir, classPath, class, options...)
 	if err != nil {
 		return err

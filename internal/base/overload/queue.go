@@ -27,15 +27,15 @@ const (
 	pressureRise, pressureFall = 0.25, 0.05
 	// pressureSwamped keeps the limits low for five seconds longer. Closing connections ends the refusals, but not the overload.
 	pressureSwamped = 2
-	// refusalsPerSend is how many refusals a server that lacks CPU time affords for each admitted send.
-	refusalsPerSend = 0.25
+	// refusalsPerSend is how many refusals a server that lacks CPU time affords for each admitted send. More displace the sends.
+	refusalsPerSend = 2
+	// Refusals also displace all sends for up to three seconds while the limits fall, so only lastingTicks of that show that they fail.
+	briefTicks, lastingTicks = 2, 16
 	// quietShare is the part of the heaviest sender's load below which refusing a sender would relieve nothing. Its sends get their chance
 	// whatever the estimate says.
 	quietShare = 1.0 / 8
 	// stormRefusals is how many recent refusals cost about as much as a new connection with its TLS handshake.
 	stormRefusals = 128
-	// requestCostMax is the most that one request counts toward stormRefusals. It is the cost of a small gRPC call.
-	requestCostMax = 4
 	// decay is the part of a sender's load that remains after a tick, so that the load reflects the last two seconds.
 	decay = 0.875
 	// unitBytes is the size of a body that costs about as much as the request around it.
@@ -54,6 +54,9 @@ const (
 	// server would be idle until they are back.
 	staggerMin, staggerMax = -0.1, 0.05
 )
+
+// CallCost is the Cost of a small gRPC send. No request counts for more toward stormRefusals.
+const CallCost = 4
 
 // Cost is the work that a send of so many bytes stands for.
 func Cost(bytes int) int64 { return 1 + int64(bytes/unitBytes) }
@@ -98,11 +101,12 @@ type Queue struct {
 	tick                     atomic.Int64 // written under mu
 	perCost                  atomic.Int64 // nanoseconds in which one unit of cost drains; 0 while no backlog stands
 
-	mu       sync.Mutex
-	samples  [standingTicks + 1]sample // the newest first
-	pressure float64                   // 1 or more is lasting overload; it rises with each tick that had a refusal, and falls with each other one
-	refused  int64                     // cost, in this tick
-	heaviest float64                   // the largest load of a sender that was near its limit
+	mu        sync.Mutex
+	samples   [standingTicks + 1]sample // the newest first
+	pressure  float64                   // 1 or more is lasting overload; it rises with each tick that had a refusal, and falls with each other one
+	refused   int64                     // cost, in this tick
+	displaced int                       // ticks in a row that had more than refusalsPerSend
+	heaviest  float64                   // the largest load of a sender that was near its limit
 }
 
 // sample has a Queue's counts at one time.
@@ -135,7 +139,7 @@ func (q *Queue) Admit(from *Sender, s Send, now time.Time) Verdict {
 		}
 	}
 	from.load += float64(s.Cost)
-	from.sends += float64(min(s.Cost, requestCostMax))
+	from.sends += float64(min(s.Cost, CallCost))
 	q.entered.Add(s.Cost)
 	return Admitted
 }
@@ -157,27 +161,48 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 	share := from.load / q.heaviest
 	limit := between(firstLightest, firstHeaviest, share)
 	if !s.Screened {
-		limit = between(limit, between(lastingLightest, lastingHeaviest, share), min(q.pressure, 1))
-	}
-	if q.pressure > 1 && !s.Screened {
-		from.stagger = cmp.Or(from.stagger, between(staggerMin, staggerMax, rand.Float64()))
-		limit += from.stagger * share
+		limit = q.lowered(limit, from, share)
 	}
 	quiet := from.load+float64(s.Cost) < quietShare*q.heaviest && s.Waited < s.Timeout
 	if delay <= limit*float64(s.Timeout) || quiet {
 		return Admitted
 	}
 	q.refused += s.Cost
-	from.refusals += float64(min(s.Cost, requestCostMax))
-	// A send that has waited before it was read shows that the readers lack CPU time. Otherwise refusals take only what is spare.
-	admitted := (q.samples[0].entered - q.samples[standingTicks].entered) / standingTicks
-	storm := q.pressure >= 2*pressureRise && float64(q.refused) > refusalsPerSend*float64(admitted) && from.refusals > stormRefusals
-	returns := q.pressure > 1 && from.sends > stormRefusals && share > 1.0/2 // the storm need not be paid for again
-	if (storm || returns) && !s.Screened && s.Waited > s.Timeout/4 {
+	from.refusals += float64(min(s.Cost, CallCost))
+	if !s.Screened && q.swamps(from, s, share) {
 		q.pressure = pressureSwamped
 		return Swamped
 	}
 	return Refused
+}
+
+// closing reports whether a connection was closed in the current overload. Under mu.
+func (q *Queue) closing() bool { return q.pressure > 1 }
+
+// lowered returns what becomes of a sender's limit as overload lasts. Under mu.
+func (q *Queue) lowered(limit float64, from *Sender, share float64) float64 {
+	limit = between(limit, between(lastingLightest, lastingHeaviest, share), min(q.pressure, 1))
+	if q.closing() {
+		from.stagger = cmp.Or(from.stagger, between(staggerMin, staggerMax, rand.Float64()))
+		limit += from.stagger * share
+	}
+	return limit
+}
+
+// swamps reports whether refusals no longer serve against this sender. Closing is the last resort: it leaves outcomes unknown, and Java's
+// client logs and retries each send that it loses, which can stall that client. Under mu.
+func (q *Queue) swamps(from *Sender, s Send, share float64) bool {
+	switch {
+	case s.Waited <= s.Timeout/4: // the readers keep up, so refusals take only spare CPU time
+		return false
+	case q.closing() && from.sends > stormRefusals && share > 1.0/2: // the storm need not be paid for again
+		return true
+	case from.refusals <= stormRefusals:
+		return false
+	case q.closing() || float64(s.Waited) > firstLightest*float64(s.Timeout): // even the refusal would come too late
+		return q.displaced >= briefTicks
+	}
+	return q.displaced >= lastingTicks
 }
 
 func between(from, to, part float64) float64 { return from + (to-from)*part }
@@ -193,6 +218,9 @@ func (q *Queue) measure(current int64, now time.Time) {
 	}
 	q.tick.Store(current)
 	q.heaviest *= math.Pow(decay, float64(elapsed))
+	if q.displaced++; q.refused <= refusalsPerSend*(q.entered.Load()-q.samples[0].entered) || elapsed > standingTicks {
+		q.displaced = 0
+	}
 	if q.refused > 0 {
 		q.pressure, q.refused, elapsed = max(min(q.pressure+pressureRise, 1), q.pressure), 0, elapsed-1
 	}

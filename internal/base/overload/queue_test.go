@@ -197,19 +197,22 @@ func TestASendThatHasWaitedTooLongIsRefused(t *testing.T) {
 func TestOnlyALastingStormOfLateSendsSwampsAServer(t *testing.T) {
 	for name, c := range map[string]struct {
 		lasts         time.Duration
+		waited        time.Duration
 		late, senders int // per step
 		want          bool
 	}{
-		"a storm":               {2 * time.Second, 4 * capacity, 1, true},
-		"a moment":              {tick, 40 * capacity, 1, false},
-		"a small excess":        {10 * time.Second, capacity / 4, 1, false},
-		"few from each of many": {10 * time.Second, 4 * capacity, 1000, false},
+		"refusals that come too late": {2 * time.Second, AssumedTimeout, 4 * capacity, 1, true},
+		"refusals in time, briefly":   {3 * time.Second, 2800 * time.Millisecond, 4 * capacity, 1, false},
+		"refusals in time, for long":  {6 * time.Second, 2800 * time.Millisecond, 4 * capacity, 1, true},
+		"a moment":                    {tick, AssumedTimeout, 40 * capacity, 1, false},
+		"twice the capacity":          {10 * time.Second, AssumedTimeout, capacity, 1, false},
+		"few from each of many":       {10 * time.Second, AssumedTimeout, 4 * capacity, 1000, false},
 	} {
 		s, served, senders, swamped := newServer(), &app{}, make([]Sender, c.senders), false
 		s.run(2*time.Second+c.lasts, func(i int) int {
 			s.offer(served, capacity)
 			for n := 0; n < c.late && time.Duration(i)*step >= 2*time.Second; n++ {
-				v := s.queue.Admit(&senders[(i*c.late+n)%c.senders], Send{Cost: 1, Waited: AssumedTimeout, Timeout: AssumedTimeout}, s.now)
+				v := s.queue.Admit(&senders[(i*c.late+n)%c.senders], Send{Cost: 1, Waited: c.waited, Timeout: AssumedTimeout}, s.now)
 				swamped = swamped || v == Swamped
 			}
 			return capacity

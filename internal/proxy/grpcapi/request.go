@@ -14,14 +14,15 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/quorate/quorate/internal/message/inflate"
+	"github.com/quorate/quorate/internal/proxy/forward"
 )
 
 const (
 	// requestCopies is how often a request is in memory at a time: as read and decoded, and later as decoded and forwarded.
 	requestCopies = 2
 	// readsPerConnection bounds the large requests of a connection that are being read or queue for memory, so that one producer's
-	// burst does not queue ahead of all other producers.
-	readsPerConnection = 8
+	// burst does not queue ahead of all other producers. Uploads share the connection, so with more of them, all would end late together.
+	readsPerConnection = 3
 	// senderStall leaves a waiting send most of the 3 s that the official clients allow it.
 	senderStall = time.Second
 	// A request is read in steps, each of which counts as progress and costs a round trip. They grow while the sender keeps up.
@@ -156,6 +157,12 @@ func (r *requestReader) readContent(ctx context.Context, size int) (mem.BufferSl
 	if err := r.memory.await(ctx, until, needed); err != nil {
 		return nil, err
 	}
+	if needed > mediumBytes {
+		if err := r.service.admitUpload(call, size); err != nil {
+			return nil, err
+		}
+		defer func(began time.Time) { call.conn.sends.upload.Store(int64(time.Since(began))) }(time.Now())
+	}
 	r.memory.watch(func() { r.end(stalledSender) })
 	content := make([]byte, size)
 	if err = r.readSteps(content[head.CopyTo(content):]); err == nil {
@@ -216,7 +223,7 @@ func readStatus(err error) error {
 	switch _, converted := status.FromError(err); {
 	case converted:
 		return err
-	case errors.Is(err, errNoRoom):
+	case errors.Is(err, errNoRoom), errors.Is(err, forward.ErrOverloaded):
 		return status.Error(codes.ResourceExhausted, err.Error())
 	case errors.Is(err, inflate.ErrTooLarge):
 		return status.Errorf(codes.ResourceExhausted, "%v; split the request or raise grpcMaxInboundMessageSize", err)

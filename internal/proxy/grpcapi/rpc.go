@@ -19,6 +19,7 @@ type rpc struct {
 	header        metadata.MD
 	arrived, woke time.Time     // of a send: when its header was read, and since when its socket had input
 	turn          time.Duration // how long a send has waited for its goroutine
+	admitted      bool          // before its upload
 	expected      atomic.Bool   // counted by conn.requests
 	request       requestReader
 }

@@ -14,8 +14,6 @@ import (
 )
 
 const (
-	// callCost is what a gRPC send costs in the units of overload.Cost, which are remoting sends.
-	callCost = 4
 	// callsPerTurn is how many unfinished calls make a reader let them, and other connections, run first. A backlog then stays in its socket.
 	// As goroutines it would delay each step of every call.
 	callsPerTurn = 8
@@ -32,6 +30,7 @@ type sender struct {
 	commits atomic.Bool  // it ends transactions, which closing it would fail
 	swamped atomic.Bool  // no further send is admitted or read
 	pending atomic.Int32 // SendMessage calls that run
+	upload  atomic.Int64 // how long the last large request took to arrive
 
 	mu    sync.Mutex
 	load  overload.Sender
@@ -73,12 +72,34 @@ func (r *rpc) started() {
 	}
 }
 
+// admitUpload is admit for a large send, before the upload that is most of its cost. It is expected to take as long as the
+// last one, but for no longer than it has waited, so that a send without a wait is always tried.
+func (s *Service) admitUpload(r *rpc, size int) error {
+	r.admitted = true
+	return s.judge(r, overload.Cost(size), func(from *sender, now time.Time) time.Duration {
+		waited := now.Sub(r.arrived)
+		return waited + min(time.Duration(from.upload.Load()), waited)
+	})
+}
+
 // admit refuses a send that would miss its deadline because this process lacks CPU time. The forwarder refuses those that would miss it
 // at their master.
 func (s *Service) admit(r *rpc, first *pb.Message) error {
-	deadline, limited := r.Deadline()
 	born := first.GetSystemProperties().GetBornTimestamp()
-	if !limited || born == nil || r.woke.IsZero() {
+	if r.admitted || born == nil {
+		return nil
+	}
+	// The timestamp counts only as far as this proxy can have kept the send waiting. Its reader has waited for the CPU about as long as
+	// its goroutine has, and its response will wait again.
+	return s.judge(r, overload.CallCost, func(from *sender, now time.Time) time.Duration {
+		return min(from.clock.Age(born.AsTime().UnixMilli(), now, s.deps.Shed.Shedding(now)), now.Sub(r.woke)+r.turn) + r.turn
+	})
+}
+
+// judge calls waited under the sender's lock.
+func (s *Service) judge(r *rpc, cost int64, waited func(from *sender, now time.Time) time.Duration) error {
+	deadline, limited := r.Deadline()
+	if !limited || r.woke.IsZero() {
 		return nil
 	}
 	now, from := time.Now(), &r.conn.sends
@@ -88,12 +109,9 @@ func (s *Service) admit(r *rpc, first *pb.Message) error {
 		s.deps.Shed.Add(now)
 		return forward.ErrOverloaded
 	}
-	// The timestamp counts only as far as this proxy can have kept the send waiting. Its reader has waited for the CPU about as long as
-	// its goroutine has, and its response will wait again.
-	waited := min(from.clock.Age(born.AsTime().UnixMilli(), now, s.deps.Shed.Shedding(now)), now.Sub(r.woke)+r.turn) + r.turn
-	switch s.late.Admit(&from.load, overload.Send{Cost: callCost, Waited: waited, Timeout: deadline.Sub(r.arrived)}, now) {
+	switch s.late.Admit(&from.load, overload.Send{Cost: cost, Waited: waited(from, now), Timeout: deadline.Sub(r.arrived)}, now) {
 	case overload.Admitted:
-		s.late.Served(callCost) // the forwarder counts it from here on
+		s.late.Served(cost) // the forwarder counts it from here on
 		return nil
 	case overload.Swamped:
 		if r.conn.receives.Load() == 0 && !from.commits.Load() {

@@ -61,6 +61,32 @@ func TestASlowUploadCountsOnce(t *testing.T) {
 	})
 }
 
+func TestALargeSendIsJudgedBeforeItsUploadAndNotAfter(t *testing.T) {
+	for _, c := range []struct {
+		waited, lastUpload time.Duration
+		want               error
+	}{
+		{0, time.Minute, nil},
+		{2 * time.Second, 100 * time.Millisecond, nil},
+		{2 * time.Second, time.Second, forward.ErrOverloaded},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, conn := sheddingService()
+			require.NoError(t, offerSend(s, conn, 0))
+			conn.sends.upload.Store(int64(c.lastUpload))
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			r, born := &rpc{Context: ctx, conn: conn, arrived: time.Now(), woke: conn.sends.input.Since()}, timestamppb.Now()
+			time.Sleep(c.waited)
+			require.ErrorIs(t, s.admitUpload(r, 4*mib), c.want)
+			if c.want == nil {
+				time.Sleep(2950*time.Millisecond - c.waited)
+				require.NoError(t, s.admit(r, &pb.Message{SystemProperties: &pb.SystemProperties{BornTimestamp: born}}))
+			}
+		})
+	}
+}
+
 func TestOnlyAProducerWithALateBacklogIsClosedAfterItsResponses(t *testing.T) {
 	for _, also := range []string{"", "ReceiveMessage", "EndTransaction"} {
 		synctest.Test(t, func(t *testing.T) {
