@@ -99,6 +99,12 @@ func (s *Store) counter(topic string, queueID int32) *commitlog.QueueCounter {
 // WriteOut is commitlog.Log.WriteOut.
 func (s *Store) WriteOut() { s.log.WriteOut() }
 
+// WriteStaged is Kick for a background task. The task writes its batch itself if it can, so that it does not run ahead of the disk.
+func (s *Store) WriteStaged() {
+	s.log.WriteOut()
+	s.log.Kick(false)
+}
+
 // Kick has what was staged written out (commitlog.Log.Kick): inline saves a lone request the hop to another goroutine.
 func (s *Store) Kick(inline bool) { s.log.Kick(inline) }
 

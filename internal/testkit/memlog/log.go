@@ -164,6 +164,9 @@ func (l *Log) Confirmed() *watermark.Watermark { return &l.durable }
 // RequestFlush does nothing with ManualFlush: Flush decides.
 func (l *Log) RequestFlush() {}
 
+// WriteStaged has nothing to write.
+func (l *Log) WriteStaged() {}
+
 // QueueBounds returns min and max offset.
 func (l *Log) QueueBounds(topic string, id int32) (minOffset, maxOffset int64) {
 	l.mu.Lock()

@@ -37,7 +37,15 @@ func Rewrite(ctx context.Context, w Writer, r write.Request) write.Result {
 
 // Append is Rewrite for a background task, which does not wait for a flush: it persists its progress only after the CommitLog.
 func Append(ctx context.Context, w Writer, m *message.Message) (store.Appended, error) {
-	r := Rewrite(ctx, w, write.Request{Message: m, NoWait: true, Background: true})
+	return appended(Rewrite(ctx, w, write.Request{Message: m, NoWait: true, Background: true}))
+}
+
+// Stage is Append for a record of a batch. The caller has the batch written out.
+func Stage(ctx context.Context, w Writer, m *message.Message) (store.Appended, error) {
+	return appended(Rewrite(ctx, w, write.Request{Message: m, NoWait: true, Background: true, Staged: true}))
+}
+
+func appended(r write.Result) (store.Appended, error) {
 	if r.Err != nil && !r.Stored() {
 		return store.Appended{}, r.Err
 	}

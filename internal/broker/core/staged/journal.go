@@ -44,13 +44,12 @@ func (j *Journal) Arrival() int64 { return j.store.Appended().Load() }
 
 // Stage appends m without waiting for anything. The caller later calls Await or Flush.
 func (j *Journal) Stage(m *message.Message) (store.Appended, error) {
-	var result outcome
-	j.writer.Submit(write.Request{Message: m, NoWait: true, Background: true, Staged: true, Guard: &result}, &result)
-	if result.refused != nil {
-		return store.Appended{}, result.refused
+	result := j.writer.Stage(write.Request{Message: m})
+	if result.Err != nil {
+		return store.Appended{}, result.Err
 	}
-	watermark.Raise(&j.end, result.at.End)
-	return result.at, nil
+	watermark.Raise(&j.end, result.Appended.End)
+	return result.Appended, nil
 }
 
 // Flush has staged records written out, and flushed if the policy requires that.

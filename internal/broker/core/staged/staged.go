@@ -8,24 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/write"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
-	"github.com/quorate/quorate/internal/replication"
-	"github.com/quorate/quorate/internal/store"
 )
-
-// outcome receives the result of an append. Both fields are set before Submit returns.
-type outcome struct {
-	at      store.Appended
-	refused *write.Error
-}
-
-func (*outcome) Find() (store.Appended, bool, error) { return store.Appended{}, false, nil }
-func (o *outcome) Appended(at store.Appended)        { o.at = at }
-
-func (o *outcome) Written(r *write.Result, _ *replication.Group) {
-	if !r.Stored() {
-		o.refused = r.Err
-	}
-}
 
 // NotMaster returns the response that makes proxies and forwarding brokers try the next master, or nil for any other error.
 // It is for requests whose repetition loses no message.

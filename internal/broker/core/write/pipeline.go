@@ -251,7 +251,8 @@ func (p *Pipeline) submit(r Request, done Done) store.Appended {
 	} else {
 		term.Submit(w, o)
 	}
-	if r.NoWait && term.SyncFlush() {
+	// A background batch is written out as a whole. Otherwise each of its records would start an fsync.
+	if r.NoWait && term.SyncFlush() && (!r.Staged || !r.Background) {
 		p.log.WriteOut() // the writer may be inside a sync that hangs; this one does not wait for it, as in RocketMQ
 	}
 	return appended
@@ -330,8 +331,11 @@ func (o *op) finish(stage Stage, err error, g *replication.Group) {
 func (p *Pipeline) Kick() { p.log.Kick(true) }
 
 // Write is Submit for callers that may block. When ctx ends first, the write itself goes on: the result then says where
-// the record is, and an error instead of what became of it.
+// the record is, and an error instead of what became of it. A Staged write returns after its append, as with Stage.
 func (p *Pipeline) Write(ctx context.Context, r Request) Result {
+	if r.Staged {
+		return p.Stage(r)
+	}
 	done := make(written, 1)
 	appended := p.submit(r, done)
 	select {
@@ -339,6 +343,23 @@ func (p *Pipeline) Write(ctx context.Context, r Request) Result {
 		return result
 	case <-ctx.Done():
 		return Result{Appended: appended, Err: &Error{Stage: Flush, Err: context.Cause(ctx)}}
+	}
+}
+
+// Stage appends a Background record without writing it out. The result has either its position or its refusal.
+func (p *Pipeline) Stage(r Request) Result {
+	var refused refusalOnly
+	r.NoWait, r.Background, r.Staged = true, true, true
+	at := p.submit(r, &refused)
+	return Result{Appended: at, Err: refused.err}
+}
+
+// refusalOnly ignores what becomes of a stored record. Only a refusal is always reported before Submit returns.
+type refusalOnly struct{ err *Error }
+
+func (o *refusalOnly) Written(r *Result, _ *replication.Group) {
+	if !r.Stored() {
+		o.err = r.Err
 	}
 }
 

@@ -48,6 +48,7 @@ type Durability interface {
 	Durable() *watermark.Watermark
 	Dispatched() *watermark.Watermark // what queues show
 	RequestFlush()
+	WriteStaged()
 }
 
 // Files keeps small files under config/ (store.Store).
@@ -286,6 +287,7 @@ func (s *Schedule) deliverDue(ctx context.Context, level int, offset int64, entr
 			s.progress.delivered(level, next, logEnd)
 		}
 	}
+	s.deps.Durability.WriteStaged()
 	if s.deps.Confirmed != nil && next > offset {
 		if err := s.deps.Confirmed.Wait(ctx, lastEnd); err != nil {
 			return offset, err
@@ -345,7 +347,7 @@ func (s *Schedule) put(ctx context.Context, from logread.Source, e store.QueueEn
 	}
 	at, err := store.Appended{}, tombstone.ErrDeleted
 	if !deletedSince(s.deps.Topics, m.Topic, e) {
-		at, err = parked.Append(ctx, s.deps.Writer, &m)
+		at, err = parked.Stage(ctx, s.deps.Writer, &m)
 	}
 	if s.deps.Parked.Dropped(m.Topic, err) {
 		s.skipped.Add(1)

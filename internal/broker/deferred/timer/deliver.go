@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/deferred/dueindex"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/replication"
 	"github.com/quorate/quorate/internal/store"
 )
 
@@ -42,8 +41,7 @@ type deliverer struct {
 	records    reader
 	batch      []dueindex.Entry
 	properties message.Properties
-	result     write.Result // of the last Write
-	waitsFor   string       // the destination of the timer that is being relocated
+	waitsFor   string // the destination of the timer that is being relocated
 }
 
 func (t *Timers) deliver(ctx context.Context, acting bool) error {
@@ -244,22 +242,13 @@ func (d *deliverer) append(ctx context.Context, m *message.Message, mark dueinde
 	return err
 }
 
-// Write stages a record without waiting for its acknowledgement. Find, Appended and Written collect the result.
+// Write stages a record without waiting for its acknowledgement.
 func (d *deliverer) Write(_ context.Context, r write.Request) write.Result {
-	r.Staged, r.Guard, r.Destination, d.result = true, d, d.waitsFor, write.Result{}
-	d.deps.Pipeline.Submit(r, d)
-	return d.result
-}
-
-func (*deliverer) Find() (at store.Appended, found bool, err error) { return at, false, nil }
-
-func (d *deliverer) Appended(at store.Appended) {
-	d.result.Appended, d.unread = at, true
-	watermark.Raise(&d.written, at.End)
-}
-
-func (d *deliverer) Written(r *write.Result, _ *replication.Group) {
-	if !r.Stored() { // only a refusal is always reported in the goroutine of Write
-		d.result.Err = r.Err
+	r.Destination = d.waitsFor
+	result := d.deps.Pipeline.Stage(r)
+	if result.Stored() {
+		d.unread = true
+		watermark.Raise(&d.written, result.Appended.End)
 	}
+	return result
 }
