@@ -24,6 +24,7 @@ type Field struct {
 	enum     []string
 	unset    string // the number that stands for an absent key, whose text is empty; "": the field has none
 	value    reflect.Value
+	written  reflect.Value // the bool that the tag "written" names, which Set makes true; optional
 }
 
 type unit struct {
@@ -58,7 +59,9 @@ func collect(fields []Field, v reflect.Value) []Field {
 		switch {
 		case !sf.IsExported(), tag == "-":
 		case tagged:
-			fields = append(fields, newField(tag, sf, v.Field(i)))
+			f := newField(tag, sf, v.Field(i))
+			f.written = v.FieldByName(sf.Tag.Get("written"))
+			fields = append(fields, f)
 		case sf.Type.Kind() == reflect.Struct:
 			fields = collect(fields, v.Field(i))
 		case sf.Type.Kind() == reflect.Pointer && sf.Type.Elem().Kind() == reflect.Struct && !v.Field(i).IsNil():
@@ -111,6 +114,14 @@ func newField(tag string, sf reflect.StructField, v reflect.Value) Field {
 
 // Set parses text into the field. A refused text leaves it as it was.
 func (f Field) Set(text string) error {
+	err := f.parse(text)
+	if err == nil && f.written.IsValid() {
+		f.written.SetBool(true)
+	}
+	return err
+}
+
+func (f Field) parse(text string) error {
 	refuse := func(what string) error {
 		if f.Secret {
 			return fmt.Errorf("%s: the value %s", f.Key, what)

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path"
 	"strconv"
@@ -102,13 +103,26 @@ type Config struct {
 
 // ReadConfig bounds what one Get returns.
 type ReadConfig struct {
-	MemoryBytesMax int   `conf:"maxTransferBytesOnMessageInMemory,important" bounds:"1..2147483647"`
-	MemoryCountMax int   `conf:"maxTransferCountOnMessageInMemory,important" bounds:"1..2147483647"`
-	DiskBytesMax   int   `conf:"maxTransferBytesOnMessageInDisk,important" bounds:"1..2147483647"`
-	DiskCountMax   int   `conf:"maxTransferCountOnMessageInDisk,important" bounds:"1..2147483647"`
+	MemoryBytesMax int   `conf:"maxTransferBytesOnMessageInMemory,important" bounds:"1..2147483647" written:"Fixed"`
+	MemoryCountMax int   `conf:"maxTransferCountOnMessageInMemory,important" bounds:"1..2147483647" written:"Fixed"`
+	DiskBytesMax   int   `conf:"maxTransferBytesOnMessageInDisk,important" bounds:"1..2147483647" written:"Fixed"`
+	DiskCountMax   int   `conf:"maxTransferCountOnMessageInDisk,important" bounds:"1..2147483647" written:"Fixed"`
 	MemoryRatio    int   `conf:"accessMessageInMemoryMaxRatio,important" bounds:"0..100"` // percent of the machine's memory
 	ScanBytesMax   int   `conf:"maxFilterMessageSize" bounds:"20..2147483647"`            // of consume queue, per Get
 	PhysicalMemory int64 // of the machine or its cgroup, in bytes
+	// Fixed says that the operator has written a maxTransfer key. All four then also bound GetWide.
+	Fixed bool
+}
+
+// Transfer returns the limits of one result. A wide one keeps only the size limit for messages in memory.
+func (r *ReadConfig) Transfer(inMemory, wide bool) (countMax, bytesMax int) {
+	switch {
+	case wide && !r.Fixed:
+		return math.MaxInt, r.MemoryBytesMax
+	case inMemory:
+		return r.MemoryCountMax, r.MemoryBytesMax
+	}
+	return r.DiskCountMax, r.DiskBytesMax
 }
 
 // Forced says which unexpired files a nearly full disk deletes.

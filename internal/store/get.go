@@ -105,6 +105,7 @@ type pick struct {
 type getter struct {
 	topic string
 	queue int32
+	wide  bool
 	units consumequeue.Units
 	picks []pick
 	span  []byte
@@ -119,6 +120,15 @@ var getters = sync.Pool{New: func() any { return new(getter) }}
 // one when one matches. Only confirmed and dispatched records are seen. into is reused when it has capacity; what it held
 // must be released before. With an error into holds nothing.
 func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxBytes int, f Filter, into *GetResult) error {
+	return s.getQueue(topic, queueID, offset, maxCount, maxBytes, false, f, into)
+}
+
+// GetWide is Get for a consumer that is catching up. The defaults of RocketMQ's transfer limits do not apply; see ReadConfig.Transfer.
+func (s *Store) GetWide(topic string, queueID int32, offset int64, maxCount, maxBytes int, f Filter, into *GetResult) error {
+	return s.getQueue(topic, queueID, offset, maxCount, maxBytes, true, f, into)
+}
+
+func (s *Store) getQueue(topic string, queueID int32, offset int64, maxCount, maxBytes int, wide bool, f Filter, into *GetResult) error {
 	*into = GetResult{Views: into.Views[:0], NextBegin: offset}
 	q, err := s.reader(topic, queueID)
 	if err != nil {
@@ -140,7 +150,7 @@ func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxByte
 		into.Status, into.NextBegin = OffsetOverflowBadly, into.MaxOffset
 	default:
 		g := getters.Get().(*getter)
-		g.topic, g.queue, g.sums = topic, queueID, s.log.Checksums().Cursor()
+		g.topic, g.queue, g.wide, g.sums = topic, queueID, wide, s.log.Checksums().Cursor()
 		g.copies.Reset(q)
 		err := s.get(q, offset, maxCount, min(max(maxBytes, getBytesMin), getBytesMax, s.resultBytesMax()), f, into, g)
 		g.copies.Reset(nil)
@@ -233,7 +243,8 @@ func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64
 	picks = picks[:cap(picks)] // filled in place, which is several times faster than appending
 	for i := first; i < units; i++ {
 		u := g.units.At(i)
-		if count+n > 0 && limits.full(count+n, bytes, int(u.Size), maxCount, maxBytes, u.PhysicalOffset >= memoryBegin) {
+		countMax, bytesMax := limits.Transfer(u.PhysicalOffset >= memoryBegin, g.wide)
+		if count+n > 0 && (count+n >= min(maxCount, countMax) || bytes+int(u.Size) > min(maxBytes, bytesMax)) { // RocketMQ's isTheBatchFull
 			break
 		}
 		if bytes >= maxBytes || !u.Valid() { // the next Get reports an invalid entry
@@ -252,15 +263,6 @@ func (s *Store) choose(offset int64, maxCount, maxBytes int, f Filter, end int64
 	}
 	g.picks = picks[:n]
 	return lastPhysical, next
-}
-
-// full is DefaultMessageStore.isTheBatchFull: count records of bytes are taken, one of size more is asked for.
-func (r *ReadConfig) full(count, bytes, size, maxCount, maxBytes int, inMemory bool) bool {
-	bytesMax, countMax := r.DiskBytesMax, r.DiskCountMax
-	if inMemory {
-		bytesMax, countMax = r.MemoryBytesMax, r.MemoryCountMax
-	}
-	return count >= maxCount || bytes+size > maxBytes || bytes+size > bytesMax || count >= countMax
 }
 
 // collect copies the picked records into views. removing tells that some are gone.

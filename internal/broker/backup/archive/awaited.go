@@ -29,8 +29,12 @@ func (s *Store) awaits(topic string) bool {
 }
 
 // getLocal is the local store's Get, unless that would move the reader past awaited messages.
-func (s *Store) getLocal(topic string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error {
-	if err := s.Store.Get(topic, queueID, offset, maxCount, maxBytes, f, into); err != nil || offset >= into.MinOffset && !into.Expired {
+func (s *Store) getLocal(topic string, queueID int32, offset int64, maxCount, maxBytes int, wide bool, f store.Filter, into *store.GetResult) error {
+	get := s.Store.Get
+	if wide {
+		get = s.Store.GetWide
+	}
+	if err := get(topic, queueID, offset, maxCount, maxBytes, f, into); err != nil || offset >= into.MinOffset && !into.Expired {
 		return err
 	}
 	awaited := s.awaits(topic)

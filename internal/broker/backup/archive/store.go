@@ -177,7 +177,16 @@ func (s *Store) ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffs
 
 // Get is store.Store.Get, and never waits for the bucket. If the records are archived and not cached, it fails with a *Miss.
 func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error {
-	err := s.getLocal(topic, queueID, offset, maxCount, maxBytes, f, into)
+	return s.get(topic, queueID, offset, maxCount, maxBytes, false, f, into)
+}
+
+// GetWide is to Get what store.Store.GetWide is to store.Store.Get.
+func (s *Store) GetWide(topic string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error {
+	return s.get(topic, queueID, offset, maxCount, maxBytes, true, f, into)
+}
+
+func (s *Store) get(topic string, queueID int32, offset int64, maxCount, maxBytes int, wide bool, f store.Filter, into *store.GetResult) error {
+	err := s.getLocal(topic, queueID, offset, maxCount, maxBytes, wide, f, into)
 	if err != nil || into.MinOffset == 0 && !into.Expired {
 		return err
 	}
@@ -203,7 +212,8 @@ func (s *Store) Get(topic string, queueID int32, offset int64, maxCount, maxByte
 	if r == nil {
 		return err
 	}
-	if err := s.collect(r, offset, maxCount, maxBytes, f, into); err != nil {
+	countMax, bytesMax := s.limits.Load().Transfer(true, wide)
+	if err := s.collect(r, offset, min(maxCount, countMax), min(maxBytes, bytesMax), f, into); err != nil {
 		return err
 	}
 	if r.end < local && (r.ahead || into.NextBegin > r.middle()) {
@@ -218,8 +228,6 @@ const filterBytesMax = 1 << 20
 
 // collect copies the records of a run that a Get takes.
 func (s *Store) collect(r *run, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error {
-	limits := s.limits.Load()
-	maxCount, maxBytes = min(maxCount, limits.MemoryCountMax), min(maxBytes, limits.MemoryBytesMax)
 	var taken [][]byte
 	size, scanned := 0, 0
 	for i := r.search(offset); i < len(r.records) && scanned < filterBytesMax; i++ {

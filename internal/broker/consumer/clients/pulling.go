@@ -95,6 +95,14 @@ func (r *Registry) MemberSubscription(group, name []byte, connID uint64, version
 	return nil, match
 }
 
+// Pushes reports whether the last heartbeat of a connection has announced a push consumer of the group.
+func (r *Registry) Pushes(group []byte, connID uint64) bool {
+	r.subscribedMu.RLock()
+	defer r.subscribedMu.RUnlock()
+	subs := r.subscribed[string(group)]
+	return subs != nil && subs.members[connID].profile != nil && subs.members[connID].profile.ConsumeType == protocol.ConsumePassively
+}
+
 // subscription searches without converting the name, which would allocate.
 func (p *profile) subscription(name []byte) (membership.Subscription, bool) {
 	low, high := 0, len(p.Subscriptions)

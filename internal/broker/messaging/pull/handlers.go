@@ -4,7 +4,7 @@
 // A connection's new long polls share one goroutine for up to 500 ms. Each older long poll, each read of a channel's pull, and each request
 // that waits for a topic or consumer group has its own. Responses that are ready together share a write. A pull also waits for its quota,
 // and for an archived block that is not cached. A pull of a static topic is translated to the physical queue, or forwarded to the replica
-// group that has that part.
+// group that has that part. A push consumer that is behind gets more messages than it asks for; see widths.
 //
 // A poller's lock comes before a watermark's.
 package pull
@@ -83,6 +83,7 @@ type Clients interface {
 	Subscription(group, topic []byte) *clients.Subscription
 	MemberSubscription(group, topic []byte, connID uint64, version int64) (*clients.Subscription, clients.Match)
 	Online(group []byte) bool
+	Pushes(group []byte, connID uint64) bool
 	Consumers(group string) (clients.ConsumerGroup, []clients.Member, bool)
 }
 
@@ -98,6 +99,7 @@ type Progress interface {
 // Queues reads messages by queue offset (store.Store).
 type Queues interface {
 	Get(topic string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error
+	GetWide(topic string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error
 	QueueArrived(topic string, queueID int32) *watermark.Watermark
 	QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64)
 	ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, err error)
@@ -158,6 +160,7 @@ type Handlers struct {
 
 	pollers sync.Map // *remoting.Conn → *poller
 	filters filter.Cache
+	widths  widths
 
 	releases atomic.Pointer[chan struct{}] // closed by Release
 }

@@ -70,6 +70,7 @@ type op struct {
 	sql    string // replaces filter; kept as text, so that long polls do not retain syntax trees
 	all    bool   // filter takes everything
 	offset int64
+	width  int  // replaces the count that the consumer has asked for; 0: none does
 	early  bool // the queue may be about to show what is at offset: see Deps.Whole
 	proof  proof
 	result store.GetResult
@@ -376,6 +377,7 @@ func (o *op) run() {
 	if o.runStatic() || o.redirect() {
 		return
 	}
+	o.widen()
 	if v.QueueOffset < 0 && !h.deps.Replica() {
 		// A client whose query for its offset failed pulls from −1; answering with the queue's begin would make it repeat
 		// everything and overwrite the good offset.

@@ -32,13 +32,17 @@ func (o *op) waitMax() time.Duration {
 // read is Queues.Get within the pull's quotas. A throttled pull sees a queue that ends at its offset.
 func (o *op) read(count, size int, f store.Filter) error {
 	queues, id := o.h.deps.Queues, o.view.QueueID
+	get := queues.Get
+	if o.width > 0 {
+		get, count = queues.GetWide, o.width
+	}
 	if o.quota == nil {
-		return queues.Get(o.topic.Name, id, o.offset, count, size, f, &o.result)
+		return get(o.topic.Name, id, o.offset, count, size, f, &o.result)
 	}
 	low, high := queues.QueueBounds(o.topic.Name, id)
 	if o.offset < low || o.offset >= high { // nothing to read, so nothing to wait for
 		o.quota.Settle(0, 0)
-		err := queues.Get(o.topic.Name, id, o.offset, count, size, f, &o.result)
+		err := get(o.topic.Name, id, o.offset, count, size, f, &o.result)
 		if err != nil || o.result.Count == 0 {
 			return err
 		}
@@ -49,7 +53,7 @@ func (o *op) read(count, size int, f store.Filter) error {
 		o.result = store.GetResult{Status: store.OffsetOverflowOne, NextBegin: o.offset, MinOffset: low, MaxOffset: high, Views: o.result.Views[:0]}
 		return nil
 	}
-	err := queues.Get(o.topic.Name, id, o.offset, count, size, f, &o.result)
+	err := get(o.topic.Name, id, o.offset, count, size, f, &o.result)
 	o.quota.Settle(o.result.Count, o.result.Bytes)
 	return err
 }

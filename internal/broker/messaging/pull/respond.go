@@ -64,6 +64,7 @@ func (o *op) respond() {
 	if o.view.SysFlag&flagCommit == 0 {
 		o.notePosition()
 	}
+	o.noteBacklog()
 	for i := range r.Views {
 		o.parts = append(o.parts, r.Views[i].Bytes)
 	}
