@@ -195,11 +195,11 @@ func (q *Queue) swamps(from *Sender, s Send, share float64) bool {
 	switch {
 	case s.Waited <= s.Timeout/4: // the readers keep up, so refusals take only spare CPU time
 		return false
-	case q.closing() && from.sends > stormRefusals && share > 1.0/2: // the storm need not be paid for again
-		return true
+	case q.closing(): // a heavy sender's storm need not be paid for again
+		return from.refusals > stormRefusals || from.sends > stormRefusals && share > 1.0/2
 	case from.refusals <= stormRefusals:
 		return false
-	case q.closing() || float64(s.Waited) > firstLightest*float64(s.Timeout): // even the refusal would come too late
+	case float64(s.Waited) > firstLightest*float64(s.Timeout): // even the refusal would come too late
 		return q.displaced >= briefTicks
 	}
 	return q.displaced >= lastingTicks
