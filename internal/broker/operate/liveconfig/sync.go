@@ -145,7 +145,7 @@ func (k *Keeper) adopt(copies []clustersettings.Copy, nameServers int, log logid
 	l.accept()
 	next := k.running
 	next.Live = l.wanted().Live
-	if !maps.Equal(Texts(next), Texts(k.running)) {
+	if !maps.Equal(Texts(next), Texts(k.running)) || next.Live.Read != k.running.Live.Read { // writing a default limit fixes it
 		if err := k.apply(next); err != nil {
 			return err
 		}
