@@ -103,13 +103,13 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 	b, err := startBottleneck(ctx, name, r.binary, dir, &undo)
 	if err == nil && r.java > 0 {
 		if err = b.startJavaClient(ctx, dir, &undo); err == nil {
-			_, err = r.capacity(ctx, b, r.java, true, javaWarmUp)
+			_, err = r.capacity(ctx, b, r.java, 0, javaWarmUp)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if _, err := r.capacity(ctx, b, r.connections, false, b.warmUp); err != nil {
+	if _, err := r.capacity(ctx, b, 0, r.connections, b.warmUp); err != nil {
 		return err
 	}
 	if r.cores > 0 {
@@ -119,9 +119,9 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 		}
 	}
 	// A quota pauses the server for most of each period, so a small window can limit the rate. A large one costs memory.
-	small, errSmall := r.capacity(ctx, b, r.connections, false, r.length/2)
+	small, errSmall := r.capacity(ctx, b, r.java, r.connections-r.java, r.length/2)
 	b.inFlight *= 3
-	large, errLarge := r.capacity(ctx, b, r.connections, false, r.length/2)
+	large, errLarge := r.capacity(ctx, b, r.java, r.connections-r.java, r.length/2)
 	if err := errors.Join(errSmall, errLarge); err != nil {
 		return err
 	}
@@ -144,23 +144,27 @@ func (r *overloadRun) measure(ctx context.Context, name string) (err error) {
 	return nil
 }
 
-// capacity is the rate of producers that wait for their acknowledgements, in the second half of d.
-func (r *overloadRun) capacity(ctx context.Context, b *bottleneck, connections int, java bool, d time.Duration) (_ float64, err error) {
+// capacity is the rate of Java and simulated producers that wait for their acknowledgements, in the second half of d.
+func (r *overloadRun) capacity(ctx context.Context, b *bottleneck, java, simulated int, d time.Duration) (_ float64, err error) {
 	var undo cleanup
 	defer func() { err = errors.Join(err, undo.run()) }()
-	f, err := r.connect(ctx, b, officialTopic, connections, java, &undo)
-	if err != nil {
+	official, errOfficial := r.connect(ctx, b, officialTopic, java, true, &undo)
+	rest, errRest := r.connect(ctx, b, officialTopic, simulated, false, &undo)
+	if err := errors.Join(errOfficial, errRest); err != nil {
 		return 0, err
 	}
 	running, stop := context.WithCancel(ctx)
-	f.Saturate(running, max(b.inFlight/r.connections, 1))
-	rates, err := secondHalf(ctx, d, f)
+	official.Saturate(running, max(b.inFlight/r.connections, 1))
+	rest.Saturate(running, max(b.inFlight/r.connections, 1))
+	rates, err := secondHalf(ctx, d, official, rest)
 	stop()
-	f.Wait()
-	if err == nil && rates[0] == 0 {
-		err = fmt.Errorf("no send succeeds: %d were refused, and %d failed", f.Refusals.Load(), f.Failures.Load())
+	official.Wait()
+	rest.Wait()
+	if err == nil && rates[0]+rates[1] == 0 {
+		err = fmt.Errorf("no send succeeds: %d were refused, and %d failed",
+			official.Refusals.Load()+rest.Refusals.Load(), official.Failures.Load()+rest.Failures.Load())
 	}
-	return rates[0], err
+	return rates[0] + rates[1], err
 }
 
 // secondHalf waits for d, and returns each flood's sends a second that were acknowledged in time in its second half.
