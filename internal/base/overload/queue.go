@@ -99,6 +99,7 @@ type Queue struct {
 
 	entered, served, dropped atomic.Int64 // costs
 	tick                     atomic.Int64 // written under mu
+	window                   atomic.Int64 // what Window returns; 0 unless closing
 	perCost                  atomic.Int64 // nanoseconds in which one unit of cost drains; 0 while no backlog stands
 
 	mu        sync.Mutex
@@ -171,9 +172,26 @@ func (q *Queue) judge(from *Sender, s Send, delay float64) Verdict {
 	from.refusals += float64(min(s.Cost, CallCost))
 	if !s.Screened && q.swamps(from, s, share) {
 		q.pressure = pressureSwamped
+		q.updateWindow()
 		return Swamped
 	}
 	return Refused
+}
+
+// Window returns the cost that the queue has recently admitted per quarter of a second, while it closes connections. No sender needs more
+// than that in flight.
+func (q *Queue) Window() (cost int64, closing bool) {
+	cost = q.window.Load()
+	return cost, cost > 0
+}
+
+// updateWindow runs under mu.
+func (q *Queue) updateWindow() {
+	if q.closing() {
+		q.window.Store(max((q.samples[0].entered-q.samples[standingTicks].entered)/standingTicks, 1))
+	} else {
+		q.window.Store(0)
+	}
 }
 
 // closing reports whether a connection was closed in the current overload. Under mu.
@@ -228,6 +246,7 @@ func (q *Queue) measure(current int64, now time.Time) {
 
 	copy(q.samples[1:], q.samples[:])
 	q.samples[0] = sample{now, q.entered.Load(), q.served.Load()}
+	q.updateWindow()
 	ended, oldest := q.samples[0].served+q.dropped.Load(), q.samples[standingTicks]
 	mean := perCost(oldest, q.samples[0])
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
+	"github.com/quorate/quorate/internal/base/overload"
 	"github.com/quorate/quorate/internal/protocol/proxyheader"
 	"github.com/quorate/quorate/internal/remoting"
 	"github.com/quorate/quorate/internal/security/tlsgate"
@@ -18,6 +19,7 @@ import (
 type handshaker struct {
 	credentials.TransportCredentials
 	mode   *remoting.TLSMode
+	late   *overload.Queue
 	logger *slog.Logger
 }
 
@@ -44,7 +46,7 @@ func (h handshaker) ServerHandshake(nc net.Conn) (_ net.Conn, _ credentials.Auth
 		return nil, nil, err
 	}
 	c.address = unique.Make(address{c.source.Addr(), c.socket.Addr(), c.source != c.socket, first == tlsHandshake})
-	return nc, c, nil
+	return &streamLimiter{nc, &c.sends, h.late, streamsPerConnection}, c, nil
 }
 
 // startTLS runs the handshake when the process's gate admits it.

@@ -45,8 +45,9 @@ func (s *Service) beginRPC(ctx context.Context, info *tap.Info) (context.Context
 	p, _ := peer.FromContext(ctx) // the transport always sets it
 	r := &rpc{Context: ctx, conn: p.AuthInfo.(*connection), header: info.Header}
 	switch info.FullMethodName {
-	case "/apache.rocketmq.v2.MessagingService/EndTransaction":
-		r.conn.sends.commits.Store(true)
+	case "/apache.rocketmq.v2.MessagingService/EndTransaction", "/apache.rocketmq.v2.MessagingService/QueryAssignment",
+		"/apache.rocketmq.v2.MessagingService/ReceiveMessage":
+		r.conn.sends.mixed.Store(true)
 	case "/apache.rocketmq.v2.MessagingService/SendMessage":
 		r.arrived, r.woke = time.Now(), r.conn.sends.input.Since()
 		fallthrough

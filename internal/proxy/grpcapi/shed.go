@@ -27,10 +27,11 @@ var errSwamped = errors.New("the proxy is overloaded, and this producer's sends 
 type sender struct {
 	input overload.Backlog // the reader's
 
-	commits atomic.Bool  // it ends transactions, which closing it would fail
-	swamped atomic.Bool  // no further send is admitted or read
-	pending atomic.Int32 // SendMessage calls that run
-	upload  atomic.Int64 // how long the last large request took to arrive
+	mixed   atomic.Bool               // it also consumes or ends transactions, which closing or limiting it would harm
+	limited atomic.Pointer[time.Time] // since when its calls may wait in the client, because of a streamLimiter
+	swamped atomic.Bool               // no further send is admitted or read
+	pending atomic.Int32              // SendMessage calls that run
+	upload  atomic.Int64              // how long the last large request took to arrive
 
 	mu    sync.Mutex
 	load  overload.Sender
@@ -92,7 +93,11 @@ func (s *Service) admit(r *rpc, first *pb.Message) error {
 	// The timestamp counts only as far as this proxy can have kept the send waiting. Its reader has waited for the CPU about as long as
 	// its goroutine has, and its response will wait again.
 	return s.judge(r, overload.CallCost, func(from *sender, now time.Time) time.Duration {
-		return min(from.clock.Age(born.AsTime().UnixMilli(), now, s.deps.Shed.Shedding(now)), now.Sub(r.woke)+r.turn) + r.turn
+		kept := now.Sub(r.woke) + r.turn
+		if since := from.limited.Load(); since != nil {
+			kept = max(kept, now.Sub(*since))
+		}
+		return min(from.clock.Age(born.AsTime().UnixMilli(), now, s.deps.Shed.Shedding(now)), kept) + r.turn
 	})
 }
 
@@ -114,7 +119,7 @@ func (s *Service) judge(r *rpc, cost int64, waited func(from *sender, now time.T
 		s.late.Served(cost) // the forwarder counts it from here on
 		return nil
 	case overload.Swamped:
-		if r.conn.receives.Load() == 0 && !from.commits.Load() {
+		if !from.mixed.Load() {
 			from.swamped.Store(true)
 			s.deps.Logger.Warn("closing a gRPC connection", "client", r.conn.source, "error", errSwamped)
 		}

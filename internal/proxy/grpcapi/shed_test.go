@@ -91,9 +91,6 @@ func TestOnlyAProducerWithALateBacklogIsClosedAfterItsResponses(t *testing.T) {
 	for _, also := range []string{"", "ReceiveMessage", "EndTransaction"} {
 		synctest.Test(t, func(t *testing.T) {
 			s, c := sheddingService()
-			if also == "ReceiveMessage" {
-				c.receives.Add(1)
-			}
 			_, err := s.beginRPC(peer.NewContext(t.Context(), &peer.Peer{AuthInfo: c}), &tap.Info{FullMethodName: "/apache.rocketmq.v2.MessagingService/" + also})
 			require.NoError(t, err)
 			require.NoError(t, offerSend(s, c, 0))

@@ -35,7 +35,7 @@ const (
 
 func (s *Service) serverOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
-		grpc.Creds(handshaker{insecure.NewCredentials(), s.deps.TLS, s.deps.Logger}),
+		grpc.Creds(handshaker{insecure.NewCredentials(), s.deps.TLS, s.late, s.deps.Logger}),
 		grpc.ForceServerCodecV2(s.codec),
 		grpc.MaxRecvMsgSize(smallBytes), // for health and reflection; see requestReader
 		grpc.MaxHeaderListSize(metadataBytesMax),
@@ -43,6 +43,7 @@ func (s *Service) serverOptions() []grpc.ServerOption {
 		grpc.StaticStreamWindowSize(streamWindowBytes),
 		grpc.StaticConnWindowSize(connectionWindowBytes),
 		grpc.ReadBufferSize(0), // see rawSocket
+		grpc.WriteBufferSize(writeBufferBytes),
 		grpc.NumStreamWorkers(workers),
 		experimental.BufferPool(bufferPool{}),
 		grpc.InTapHandle(s.beginRPC),
