@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/encoding/gzip"
 	"google.golang.org/grpc/status"
 
+	"github.com/quorate/quorate/internal/base/overload"
 	"github.com/quorate/quorate/internal/testkit/wait"
 )
 
@@ -32,6 +33,7 @@ type memoryRig struct {
 // newMemoryRig has 12 MiB for large charges in each direction. It finally checks that nothing stays charged.
 func newMemoryRig(t *testing.T) *memoryRig {
 	s := offlineService()
+	s.late = overload.NewQueue(new(overload.Counter))
 	s.cfg.RequestBytesMax, s.cfg.ClientExpiry, s.connections.limit = 8*mib, time.Hour, 100
 	s.requests, s.deliveries = s.newBudget(16*mib, 100, senderStall), s.newBudget(16*mib, 100, stallCheckInterval)
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")

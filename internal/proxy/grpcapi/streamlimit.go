@@ -1,12 +1,11 @@
 package grpcapi
 
 import (
-	"bytes"
+	"encoding/binary"
 	"math/bits"
 	"net"
+	"slices"
 	"time"
-
-	"golang.org/x/net/http2"
 
 	"github.com/quorate/quorate/internal/base/overload"
 )
@@ -15,6 +14,8 @@ const (
 	// writeBufferBytes is the size of grpc-go's writes that may end within a frame. Every shorter one ends with a frame.
 	writeBufferBytes = 32 << 10
 	streamsMin       = 32
+	// settingsPrefix is an HTTP/2 SETTINGS frame of 6 bytes on stream 0, up to the value of SETTINGS_MAX_CONCURRENT_STREAMS.
+	settingsPrefix = "\x00\x00\x06\x04\x00\x00\x00\x00\x00\x00\x03"
 )
 
 // streamLimiter lowers a producer's limit of concurrent calls while the proxy is swamped, which grpc-go cannot do for one connection.
@@ -45,10 +46,6 @@ func (l *streamLimiter) Write(frames []byte) (int, error) {
 		l.sends.limited.Store(new(time.Now()))
 	}
 	l.advertised = limit
-	all := bytes.NewBuffer(bytes.Clone(frames))
-	if err := http2.NewFramer(all, nil).WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: limit}); err != nil {
-		return 0, err
-	}
-	n, err := l.Conn.Write(all.Bytes())
+	n, err := l.Conn.Write(binary.BigEndian.AppendUint32(append(slices.Clip(frames), settingsPrefix...), limit))
 	return min(n, len(frames)), err
 }
