@@ -29,8 +29,10 @@ const (
 	pressureSwamped = 2
 	// refusalsPerSend is how many refusals a server that lacks CPU time affords for each admitted send. More displace the sends.
 	refusalsPerSend = 2
-	// Refusals also displace all sends for up to three seconds while the limits fall, so only lastingTicks of that show that they fail.
-	briefTicks, lastingTicks = 2, 16
+	// Refusals also displace all sends for a while when the limits fall, so only lastingTicks of that show that they fail.
+	briefTicks, lastingTicks = 2, 10
+	// fastSends in two seconds are more than a Java client can log and retry.
+	fastSends = 8192
 	// quietShare is the part of the heaviest sender's load below which refusing a sender would relieve nothing. Its sends get their chance
 	// whatever the estimate says.
 	quietShare = 1.0 / 8
@@ -106,7 +108,7 @@ type Queue struct {
 	samples   [standingTicks + 1]sample // the newest first
 	pressure  float64                   // 1 or more is lasting overload; it rises with each tick that had a refusal, and falls with each other one
 	refused   int64                     // cost, in this tick
-	displaced int                       // ticks in a row that had more than refusalsPerSend
+	displaced int64                     // rises with each tick that had more than refusalsPerSend, and falls with each other one
 	heaviest  float64                   // the largest load of a sender that was near its limit
 }
 
@@ -220,7 +222,7 @@ func (q *Queue) swamps(from *Sender, s Send, share float64) bool {
 	case float64(s.Waited) > firstLightest*float64(s.Timeout): // even the refusal would come too late
 		return q.displaced >= briefTicks
 	}
-	return q.displaced >= lastingTicks
+	return q.displaced >= lastingTicks && from.sends+from.refusals < fastSends
 }
 
 func between(from, to, part float64) float64 { return from + (to-from)*part }
@@ -236,9 +238,11 @@ func (q *Queue) measure(current int64, now time.Time) {
 	}
 	q.tick.Store(current)
 	q.heaviest *= math.Pow(decay, float64(elapsed))
-	if q.displaced++; q.refused <= refusalsPerSend*(q.entered.Load()-q.samples[0].entered) || elapsed > standingTicks {
-		q.displaced = 0
+	change := -elapsed
+	if q.refused > refusalsPerSend*(q.entered.Load()-q.samples[0].entered) {
+		change = 1
 	}
+	q.displaced = min(max(q.displaced+change, 0), lastingTicks)
 	if q.refused > 0 {
 		q.pressure, q.refused, elapsed = max(min(q.pressure+pressureRise, 1), q.pressure), 0, elapsed-1
 	}

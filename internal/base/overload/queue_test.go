@@ -202,8 +202,9 @@ func TestOnlyALastingStormOfLateSendsSwampsAServer(t *testing.T) {
 		want          bool
 	}{
 		"refusals that come too late": {2 * time.Second, AssumedTimeout, 4 * capacity, 1, true},
-		"refusals in time, briefly":   {3 * time.Second, 2800 * time.Millisecond, 4 * capacity, 1, false},
-		"refusals in time, for long":  {6 * time.Second, 2800 * time.Millisecond, 4 * capacity, 1, true},
+		"refusals in time, briefly":   {2 * time.Second, 2800 * time.Millisecond, 4 * capacity, 1, false},
+		"refusals in time, for long":  {6 * time.Second, 2800 * time.Millisecond, 4 * capacity, 4, true},
+		"a fast sender":               {6 * time.Second, 2800 * time.Millisecond, 4 * capacity, 1, false},
 		"a moment":                    {tick, AssumedTimeout, 40 * capacity, 1, false},
 		"twice the capacity":          {10 * time.Second, AssumedTimeout, capacity, 1, false},
 		"few from each of many":       {10 * time.Second, AssumedTimeout, 4 * capacity, 1000, false},
