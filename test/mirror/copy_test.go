@@ -200,6 +200,32 @@ func TestReusedOffsetsAreReportedAndNeverMerged(t *testing.T) {
 	}
 }
 
+func TestNewMasterWithoutAReplicaIsNoDivergence(t *testing.T) {
+	onMirror(t, setup{sources: 2, source: cluster.Keys{"inSyncReplicas": "2", "minInSyncReplicas": "2"}}, func(t *testing.T, r *rig) {
+		stop := r.run()
+		r.caughtUp()
+		stop()
+		master := r.from.Settled()
+		from, to := r.from.Nodes[master].Host(), r.from.Nodes[1-master].Host()
+		r.Net.Delay(from, to, 2*time.Second) // the replica gets the message, but does not learn that it is confirmed
+		r.send("last")
+		r.run()
+		cluster.Wait(r, func() bool { return len(r.to.bodies("T")) == 1 })
+		r.Net.Cut(from, to)
+		r.from.Kill(master)
+		short := r.awaitStatus(func(s protocol.MirrorStatus) bool { return strings.Contains(strings.Join(s.Problems, ""), "queue ends at offset 0") })
+		r.awaitStatus(func(s protocol.MirrorStatus) bool {
+			require.Equal(t, protocol.MirrorFollowing, s.State)
+			return s.Now > short.Now+(50*time.Second).Milliseconds()
+		})
+		r.Net.Heal(from, to)
+		r.Net.Delay(from, to, 0)
+		r.from.Start(master)
+		r.caughtUp()
+		r.requireEqual("T", 0)
+	})
+}
+
 func TestCutoverWithoutAMirrorNamesTheRemedyForAShorterQueue(t *testing.T) {
 	onMirror(t, setup{}, func(t *testing.T, r *rig) {
 		r.sendMany("old", 5)

@@ -229,6 +229,16 @@ func (s *source) topicBounds(ctx context.Context, topic string, count int32, lis
 	return queues, nil
 }
 
+// hidesTail reports whether a new master still hides the last messages of its predecessor. It does so until it has a lease and enough
+// replicas. The result is false for a source that does not say.
+func (s *source) hidesTail(ctx context.Context) (bool, error) {
+	state, err := s.admin.HAState(ctx, s.master())
+	if permanent(err) || absent(err) {
+		return false, nil
+	}
+	return len(state.Epochs) > 0 && state.Dispatched < state.Epochs[len(state.Epochs)-1].Start, err
+}
+
 // address tells a proxy which replica group a request is for.
 func (s *source) address() protocol.TopicRPC {
 	return protocol.TopicRPC{RPC: protocol.RPC{TargetBroker: s.name}}

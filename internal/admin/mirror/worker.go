@@ -16,7 +16,7 @@ import (
 const (
 	// pollWait is the length of a long poll. A queue without a message in that time is idle.
 	pollWait = 10 * time.Second
-	// shortWait is how long a queue may be shorter than its copy. A new master hides its last messages until it has a lease.
+	// shortWait is how long a queue may be shorter than its copy. It is counted only while the source hides no messages.
 	shortWait = 30 * time.Second
 	// A record above overlapBytes is pulled again for a comparison only after a pause of overlapPause, in which the source may have restarted.
 	overlapBytes = 16 << 10
@@ -193,7 +193,11 @@ func (w *worker) next(ctx context.Context, last protocol.MirrorEnd) (batch, erro
 // verify checks that a pull continues the copy that ends with last.
 func (w *worker) verify(ctx context.Context, p pulled, last protocol.MirrorEnd, compare bool) error {
 	if p.MaxOffset < last.End {
-		if w.short.IsZero() {
+		hidden, err := w.from.hidesTail(ctx)
+		if err != nil {
+			return err
+		}
+		if w.short.IsZero() || hidden {
 			w.short = time.Now()
 		}
 		cause := fmt.Sprintf("the source's queue ends at offset %d, but %d were copied", p.MaxOffset, last.End)
