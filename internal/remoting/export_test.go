@@ -1,5 +1,7 @@
 package remoting
 
+import "time"
+
 // BytesInUse returns what the server's connections hold of its budgets.
 func (s *Server) BytesInUse() int64 { return s.end.budgets.bytesInUse() }
 
@@ -13,3 +15,6 @@ func (s *Server) Poison() { s.end.poison = true }
 
 // Swamp does what overload.Swamped does. It is for inline handlers.
 func (c *Conn) Swamp() { c.sends.swamped = true }
+
+// SetSendTimeout goes below the least that ServerConfig allows.
+func (s *Server) SetSendTimeout(d time.Duration) { s.end.shedding.timeout = d }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/lifecycle"
 	"github.com/quorate/quorate/internal/base/overload"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/protocol/request"
@@ -16,6 +17,8 @@ const (
 	turnTime = time.Millisecond
 	// plausibleAge is believed without further evidence. It is far from any deadline.
 	plausibleAge = 100 * time.Millisecond
+	// expiryLag is how long Java's client keeps a request beyond its timeout.
+	expiryLag = time.Second
 	// shedRemark begins like RocketMQ's remarks for the same refusal, which applications search for.
 	shedRemark = "[OVERLOAD]broker busy: the send would miss its deadline and was not stored; retry later"
 )
@@ -25,6 +28,7 @@ var errSwamped = errors.New("the server is overloaded, and this producer's sends
 
 var (
 	shedReply          = &Reply{Code: protocol.SystemBusy, Remark: shedRemark}
+	shedGoAwayReply    = &Reply{Code: protocol.GoAway, Remark: shedRemark}
 	shedForwardedReply = &Reply{Code: protocol.SystemBusy, Remark: shedRemark, Ext: protocol.ExtFields{}.Add(protocol.FieldPassedOn, protocol.PassedOnUnstored)}
 )
 
@@ -40,6 +44,7 @@ type sender struct {
 	overdue bool // the last read came after turn
 	mixed   bool // it also consumes, or sends one-way requests, which closing it would harm
 	swamped bool // it is not read any more, unless its socket is empty already
+	leaves  bool // it has got GO_AWAY, and so continues on a new connection
 	// pending counts the admitted sends that have no response yet. The reader subtracts one more when it stops, so that whoever
 	// reaches -1 closes the connection.
 	pending atomic.Int32
@@ -48,7 +53,7 @@ type sender struct {
 // caughtUp notes that the socket is empty.
 func (s *sender) caughtUp() {
 	s.input.Empty()
-	s.overdue, s.swamped = false, false
+	s.overdue, s.swamped, s.leaves = false, false, false
 }
 
 // shedding is the state of a server that refuses sends under overload.
@@ -112,17 +117,28 @@ func (x *Exchange) shed() bool {
 		c.sends.swamped = !c.sends.mixed && !timing.Forwarded // a proxy limits its clients itself
 	case overload.Refused:
 	}
-	if timing.Forwarded {
+	switch from := &c.sends; {
+	case timing.Forwarded:
 		x.Respond(shedForwardedReply)
-	} else {
+	case from.swamped && !from.leaves && x.Command.Version > protocol.Version5_3_1:
+		from.leaves = true
+		x.Respond(shedGoAwayReply)
+	default:
 		x.Respond(shedReply)
 	}
 	return true
 }
 
 // closeSwamped returns once the admitted sends have their responses, and the connection is closed.
+//
+// After GO_AWAY, the backlog expires at the client first. Java's client would otherwise retry and log all of it at once, and up to 5.5.1
+// it drops its new connection for each send that finds the old one closed.
 func (c *Conn) closeSwamped() error {
-	c.end.shedding.returning.Remember(c.remote.Addr(), c.sends.load, c.sends.clock, time.Now())
+	if s := &c.end.shedding; c.sends.leaves {
+		lifecycle.Sleep(c.ctx, s.timeout+expiryLag)
+	} else {
+		s.returning.Remember(c.remote.Addr(), c.sends.load, c.sends.clock, time.Now())
+	}
 	c.endPending()
 	<-c.ctx.Done()
 	return errSwamped

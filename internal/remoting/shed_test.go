@@ -90,3 +90,40 @@ func TestASwampedConnectionGetsItsAcknowledgementsAndIsClosed(t *testing.T) {
 	<-closed
 	require.Empty(t, admitted, "the backlog is not stored")
 }
+
+func TestASwampedClientThatKnowsGoAwayMovesBeforeItsConnectionIsClosed(t *testing.T) {
+	for version, want := range map[int32]protocol.ResponseCode{protocol.Version5_3_1: protocol.SystemBusy, protocol.Version5_3_1 + 1: protocol.GoAway} {
+		admitted, release := make(chan struct{}, 10), make(chan struct{})
+		router, err := remoting.NewRouter([]remoting.Route{remoting.Inline(protocol.CodeSendMessageV2, remoting.Data, func(x *remoting.Exchange) {
+			x.Conn.Swamp()
+			admitted <- struct{}{}
+			<-release
+			x.Respond(&remoting.Reply{})
+		})})
+		require.NoError(t, err)
+		l, server := listen(t), remoting.NewServer(remoting.ServerConfig{Shed: new(overload.Counter)}, router, nil, nil, nil)
+		server.SetSendTimeout(20 * time.Millisecond)
+		serve(t, server, l)
+		began := time.Now()
+		send := func(age time.Duration) *protocol.Command {
+			cmd := request(protocol.CodeSendMessageV2, "")
+			cmd.Version, cmd.Ext = version, cmd.Ext.Add("g", strconv.FormatInt(began.Add(-age).UnixMilli(), 10))
+			return cmd
+		}
+
+		c := dial(t, l)
+		c.write(send(0), send(50*time.Millisecond), send(50*time.Millisecond))
+		<-admitted
+		c.write(send(0))
+		close(release)
+		for _, code := range []protocol.ResponseCode{protocol.Success, want, protocol.SystemBusy} {
+			require.EqualValues(t, code, c.read().Code)
+		}
+		_, err = c.tryRead()
+		require.Error(t, err)
+		require.Empty(t, admitted, "the backlog is not stored")
+		if want == protocol.GoAway {
+			require.Greater(t, time.Since(began), time.Second, "the backlog has expired at the client")
+		}
+	}
+}
