@@ -60,7 +60,9 @@ func collect(fields []Field, v reflect.Value) []Field {
 		case !sf.IsExported(), tag == "-":
 		case tagged:
 			f := newField(tag, sf, v.Field(i))
-			f.written = v.FieldByName(sf.Tag.Get("written"))
+			if name, ok := sf.Tag.Lookup("written"); ok {
+				f.written = v.FieldByName(name)
+			}
 			fields = append(fields, f)
 		case sf.Type.Kind() == reflect.Struct:
 			fields = collect(fields, v.Field(i))

@@ -3,6 +3,7 @@ package pull
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/store"
@@ -24,9 +25,10 @@ const (
 
 // widths has the pace of each consumer on each queue in which it is behind. Safe for concurrent use.
 type widths struct {
-	mu     sync.Mutex
-	paces  map[reader]pace
-	pruned time.Time
+	pruned atomic.Pointer[time.Time] // written under mu, at least once per proofLife while any consumer is behind
+
+	mu    sync.Mutex
+	paces map[reader]pace
 }
 
 type reader struct {
@@ -42,6 +44,9 @@ type pace struct {
 
 // next returns how many messages a pull gets that arrives at now, or 0 for as many as it asks for.
 func (w *widths) next(r reader, now time.Time) int {
+	if pruned := w.pruned.Load(); pruned == nil || now.Sub(*pruned) > 2*proofLife {
+		return 0
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p, behind := w.paces[r]
@@ -69,8 +74,8 @@ func (w *widths) responded(r reader, received time.Time) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now.Sub(w.pruned) > proofLife {
-		w.pruned = now
+	if pruned := w.pruned.Load(); pruned == nil || now.Sub(*pruned) > proofLife {
+		w.pruned.Store(new(now))
 		maps.DeleteFunc(w.paces, func(_ reader, p pace) bool { return now.Sub(p.responded) > proofLife })
 	}
 	if w.paces == nil {
