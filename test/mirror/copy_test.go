@@ -213,7 +213,9 @@ func TestNewMasterWithoutAReplicaIsNoDivergence(t *testing.T) {
 		cluster.Wait(r, func() bool { return len(r.to.bodies("T")) == 1 })
 		r.Net.Cut(from, to)
 		r.from.Kill(master)
-		short := r.awaitStatus(func(s protocol.MirrorStatus) bool { return strings.Contains(strings.Join(s.Problems, ""), "queue ends at offset 0") })
+		short := r.awaitStatus(func(s protocol.MirrorStatus) bool {
+			return strings.Contains(strings.Join(s.Problems, ""), "queue ends at offset 0")
+		})
 		r.awaitStatus(func(s protocol.MirrorStatus) bool {
 			require.Equal(t, protocol.MirrorFollowing, s.State)
 			return s.Now > short.Now+(50*time.Second).Milliseconds()
