@@ -23,7 +23,7 @@ func (o *op) notePosition() {
 	}
 	c := rewind.Consumer{Group: p.Group, Connection: o.x.Conn.ID()}
 	if o.place.physical {
-		c.Forwarded = originOf(o.x.Command.Ext)
+		c.Forwarded = o.origin
 	}
 	p.Client = d.Rewinds.BroadcastingClient(c)
 	d.Progress.NotePull(p)

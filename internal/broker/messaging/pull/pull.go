@@ -105,7 +105,7 @@ func (h *Handlers) start(x *remoting.Exchange, lite bool) {
 	_, forwarded := x.Command.Ext.Lookup(protocol.FieldPassedOn)
 	o.java, o.directGo = x.Command.Language == protocol.Java, !forwarded && request.FromGoClient(&x.Command)
 	o.proxiedJava = forwarded && o.java
-	if h.deps.Rewinds.Active() {
+	if h.deps.Rewinds.Active() || o.place.physical {
 		o.origin = originOf(x.Command.Ext)
 	}
 	if h.deps.Quotas.LimitsReceives() {
