@@ -101,10 +101,12 @@ func (o *ordinary) clientStep(r *rand.Rand) {
 	}
 }
 
+const newGroupPrefix = "new"
+
 // startNewGroup starts a group at the first or the last offset of each queue.
 func (o *ordinary) startNewGroup(r *rand.Rand, topic string) {
 	o.newGroups++
-	name, atEnd := fmt.Sprint("new", o.newGroups), r.IntN(2) == 0
+	name, atEnd := fmt.Sprint(newGroupPrefix, o.newGroups), r.IntN(2) == 0
 	c := o.newConsumer(name, name)
 	defer c.disconnect()
 	o.abandoned = append(o.abandoned, name)
@@ -275,6 +277,9 @@ func (c *consumer) checkMove(from slot, to int64, by string) {
 }
 
 func (c *consumer) commit(topic string, queue int32) {
+	if time.Since(c.currentRoute().refreshed) > time.Second { // as with the defaults, a route is renewed within passOnMillis
+		c.findMaster()
+	}
 	p, began := c.progress(topic, queue), time.Now()
 	c.reach(topic, queue, p.next)
 	err := c.request(&protocol.UpdateConsumerOffsetRequest{ConsumerGroup: c.group, Topic: topic, QueueID: queue, CommitOffset: p.next}, nil, nil)

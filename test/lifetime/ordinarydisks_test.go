@@ -181,7 +181,8 @@ func (o *ordinary) freeDisks() bool {
 			o.violate(rule, "the disk of %s stays %.0f%% full: %s; consumers: %s", n, 100*o.usedRatio(n), runtime["retentionBlockedReason"], result(err))
 		}
 	}
-	if refusal := o.diskRefusal.Swap(nil); refusal != nil && !o.failed() {
+	// A group that starts at the first offset and leaves has unread messages until readEverything deletes it.
+	if refusal := o.diskRefusal.Swap(nil); refusal != nil && !strings.Contains(refusal.Remark, "consumer group "+newGroupPrefix) && !o.failed() {
 		o.violate(refusalRule, "%v", refusal)
 	}
 	return !o.failed()

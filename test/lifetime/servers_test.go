@@ -41,6 +41,7 @@ type route struct {
 	master, former string
 	epoch          int32
 	members        []string
+	refreshed      time.Time
 }
 
 // start starts the servers other than brokers.
@@ -220,6 +221,9 @@ func (w *world) findMaster() {
 			w.notef("%s leads in epoch %d", addr, s.Epoch)
 		}
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.route.refreshed = time.Now()
 }
 
 func (w *world) haState(addr string) (protocol.HAState, error) {
