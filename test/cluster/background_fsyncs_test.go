@@ -28,6 +28,9 @@ func TestBackgroundWorkSharesItsFsyncs(t *testing.T) {
 	}{
 		"timers":       {func(w *ward) { sendAll(w, fmt.Sprintf("TIMER_DELAY_MS\x01%d\x02", wait.Milliseconds())) }, "Bulk"},
 		"delay levels": {func(w *ward) { sendAll(w, "DELAY\x014\x02") }, "Bulk"},
+		"transaction checks": {func(w *ward) {
+			sendAll(w, "TRAN_MSG\x01true\x02PGROUP\x01pg\x02CHECK_IMMUNITY_TIME_IN_SECONDS\x01600\x02")
+		}, ""},
 		"POP failures": {func(w *ward) {
 			sendAll(w, "")
 			cluster.Wait(w, func() bool { return len(w.Bodies(w.master, "Bulk")) == count })
@@ -51,7 +54,9 @@ func TestBackgroundWorkSharesItsFsyncs(t *testing.T) {
 					return nil
 				})
 				time.Sleep(wait + 10*time.Second)
-				require.Len(t, w.Bodies(w.master, c.destination), count)
+				if c.destination != "" {
+					require.Len(t, w.Bodies(w.master, c.destination), count)
+				}
 				require.Positive(t, fsyncs.Load())
 				require.Less(t, fsyncs.Load(), int64(count/10))
 				require.Less(t, writes.Load(), int64(count/10), "on a fast disk, each write starts an fsync")

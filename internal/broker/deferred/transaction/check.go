@@ -264,7 +264,7 @@ func (t *Transactions) open(first int64, at place) bool {
 // says that it is still undecided there.
 func (t *Transactions) appendAgain(ctx context.Context, r *message.Record, first int64, checks int) (at store.Appended, open bool, err error) {
 	m := again(r, checks)
-	if at, err = parked.Append(ctx, t.deps.Writer, &m); err != nil {
+	if at, err = parked.Stage(ctx, t.deps.Writer, &m); err != nil {
 		return at, false, err
 	}
 	if at.End == 0 {
@@ -311,7 +311,7 @@ func (t *Transactions) park(ctx context.Context, r *message.Record, checks int) 
 	}
 	m := again(r, checks)
 	m.Topic = topic.CheckMaxTime
-	_, err := parked.Append(ctx, t.deps.Writer, &m)
+	_, err := parked.Stage(ctx, t.deps.Writer, &m)
 	if parked.Permanent(err) {
 		_, err = t.deps.Parked.Park(ctx, halfAt(r.QueueOffset), store.QueueEntry{PhysicalOffset: r.PhysicalOffset, Size: r.Size}, err)
 	} else if err == nil {
