@@ -112,7 +112,7 @@ func (c *comparison) startClusters(ctx context.Context, dir string, options []st
 		if err != nil {
 			return nil, err
 		}
-		java, err := c.startRocketMQCluster(ctx, dir, id, undo)
+		java, err := c.startRocketMQCluster(ctx, dir, id, nil, undo)
 		if err != nil {
 			return nil, err
 		}

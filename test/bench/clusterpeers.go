@@ -25,8 +25,8 @@ func (c *comparison) peerCertificates(ctx context.Context, dir string) (*hosts, 
 }
 
 // startRocketMQCluster runs three brokers in Controller mode, and returns them without and with a proxy. Links between its
-// servers are not encrypted: replication cannot be.
-func (c *comparison) startRocketMQCluster(ctx context.Context, dir string, id *hosts, undo *cleanup) ([]*deployment, error) {
+// servers are not encrypted: replication cannot be. more are further keys of the brokers.
+func (c *comparison) startRocketMQCluster(ctx context.Context, dir string, id *hosts, more map[string]string, undo *cleanup) ([]*deployment, error) {
 	peer, err := javapeer.Open(ctx, javapeer.V5)
 	if err != nil {
 		return nil, err
@@ -52,6 +52,7 @@ func (c *comparison) startRocketMQCluster(ctx context.Context, dir string, id *h
 			"enableControllerMode": "true", "controllerAddr": controller.Addr, "brokerId": "-1", "brokerRole": "SLAVE", "minInSyncReplicas": "2",
 			"innerClientAuthenticationCredentials": rootCredentials,
 		})
+		maps.Copy(keys, more)
 		b, err := peer.StartBroker(ctx, javapeer.BrokerConfig{
 			Dir: filepath.Join(dir, "rocketmq-"+strconv.Itoa(i)), NameServer: ns.Addr, Set: keys, Measure: true, Options: slices.Concat(steadyJVM, tls),
 		})
@@ -73,19 +74,23 @@ func (c *comparison) startRocketMQCluster(ctx context.Context, dir string, id *h
 	if err := command(ctx, c.binary, append([]string{"msg", "send", "Probe", "ready"}, connection...)...); err != nil {
 		return nil, err
 	}
-	proxy, addr, err := startRocketMQProxy(ctx, peer, filepath.Join(dir, "rocketmq-proxy"), ns.Addr, id, undo)
+	proxy, port, err := startRocketMQProxy(ctx, peer, filepath.Join(dir, "rocketmq-proxy"), ns.Addr, id, undo)
 	if err != nil {
 		return nil, err
 	}
-	proxied := &deployment{name: d.name + ", proxy", addr: addr, topic: secondTopic, pids: append(slices.Clone(d.pids), proxy.PID())}
+	d.connection = connection
+	proxied := &deployment{
+		name: d.name + ", proxy", addr: process.Loopback(port), grpcAddr: process.Loopback(port + 1), topic: secondTopic,
+		pids: append(slices.Clone(d.pids), proxy.PID()), connection: connection,
+	}
 	return []*deployment{d, proxied}, nil
 }
 
-// startRocketMQProxy runs a proxy in cluster mode, with TLS for its clients and ACL, and returns its remoting address.
-func startRocketMQProxy(ctx context.Context, peer *javapeer.Peer, dir, nameServer string, id *hosts, undo *cleanup) (*process.Process, string, error) {
+// startRocketMQProxy runs a proxy in cluster mode, with TLS for its clients and ACL, and returns its remoting port. Its gRPC port is the next.
+func startRocketMQProxy(ctx context.Context, peer *javapeer.Peer, dir, nameServer string, id *hosts, undo *cleanup) (*process.Process, int, error) {
 	port, err := ports.ForBroker()
 	if err != nil {
-		return nil, "", err
+		return nil, 0, err
 	}
 	conf, err := json.Marshal(map[string]any{
 		"namesrvAddr": nameServer, "rocketMQClusterName": "DefaultCluster", "remotingListenPort": port, "grpcServerPort": port + 1,
@@ -99,7 +104,7 @@ func startRocketMQProxy(ctx context.Context, peer *javapeer.Peer, dir, nameServe
 	})
 	file := filepath.Join(dir, "rmq-proxy.json")
 	if err := errors.Join(err, os.MkdirAll(dir, 0o700), os.WriteFile(file, conf, 0o600)); err != nil {
-		return nil, "", err
+		return nil, 0, err
 	}
 	options := append([]string{
 		"-XX:-UseSerialGC", "-XX:+UseG1GC", "-Xms1g", "-Xmx1g", "-XX:TieredStopAtLevel=4", "-XX:MaxDirectMemorySize=1g", "-Dtls.server.mode=permissive",
@@ -108,10 +113,10 @@ func startRocketMQProxy(ctx context.Context, peer *javapeer.Peer, dir, nameServe
 	}, steadyJVM...)
 	proxy, err := process.Start(peer.Spec(dir, "org.apache.rocketmq.proxy.ProxyStartup", options, "-pc", file))
 	if err != nil {
-		return nil, "", err
+		return nil, 0, err
 	}
 	undo.kill(proxy)
-	return proxy, process.Loopback(port), proxy.WaitOutput(ctx, "startup successfully")
+	return proxy, port, proxy.WaitOutput(ctx, "startup successfully")
 }
 
 // startKafkaCluster runs three secured brokers and their Java client.

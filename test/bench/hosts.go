@@ -48,15 +48,19 @@ func startHosts(ctx context.Context, parent string, b build, subnet int, undo *c
 	if err != nil {
 		return nil, err
 	}
+	return h, h.startAll(ctx, undo)
+}
+
+func (h *hosts) startAll(ctx context.Context, undo *cleanup) error {
 	for _, role := range hostRoles {
 		files, err := filepath.Glob(filepath.Join(h.dir, "*", role+"*.conf")) // a host may have several brokers
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, file := range files {
-			p, err := process.Start(process.Spec{Name: role, Path: b.binary, Args: []string{role, "-c", filepath.Base(file)}, Dir: filepath.Dir(file)})
+			p, err := process.Start(process.Spec{Name: role, Path: h.binary, Args: []string{role, "-c", filepath.Base(file)}, Dir: filepath.Dir(file)})
 			if err != nil {
-				return nil, err
+				return err
 			}
 			undo.kill(p)
 			host := filepath.Base(filepath.Dir(file))
@@ -65,10 +69,10 @@ func startHosts(ctx context.Context, parent string, b build, subnet int, undo *c
 	}
 	if groups := len(h.pids["broker"]) / len(h.ips); groups > 1 {
 		if err := h.awaitGroups(ctx, groups); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return h, createTopic(ctx, b.binary, officialTopic, h.connection()...)
+	return createTopic(ctx, h.binary, officialTopic, h.connection()...)
 }
 
 // awaitGroups returns once so many replica groups have a master. A topic that is created earlier would miss some of them.
@@ -83,13 +87,14 @@ func (h *hosts) awaitGroups(ctx context.Context, want int) error {
 
 // proxied is the cluster as clients use it through its proxies.
 func (h *hosts) proxied() *deployment {
-	return &deployment{name: h.name, addr: h.addrs("8080"), pids: slices.Concat(slices.Collect(maps.Values(h.pids))...)}
+	pids := slices.Concat(slices.Collect(maps.Values(h.pids))...)
+	return &deployment{name: h.name, addr: h.addrs("8080"), grpcAddr: h.ips[0] + ":8081", pids: pids, connection: h.connection()}
 }
 
 // direct is the cluster without its proxies.
 func (h *hosts) direct() *deployment {
 	pids := slices.Concat(h.pids["namesrv"], h.pids["controller"], h.pids["broker"])
-	return &deployment{name: h.name + ", direct", addr: h.addrs("9876"), topic: secondTopic, pids: pids}
+	return &deployment{name: h.name + ", direct", addr: h.addrs("9876"), topic: secondTopic, pids: pids, connection: h.connection()}
 }
 
 func (h *hosts) adminFile(name string) string { return filepath.Join(h.dir, "admin", name) }

@@ -5,6 +5,7 @@
 //	bench clients [-steps NAME,…]               measure thousands of clients on one proxy
 //	bench overload [-bottlenecks NAME,…]        offer servers more sends than they can carry
 //	bench storm [-grpc] [-quota CORES]          measure the return of clients to a restarted proxy
+//	bench matrix [-features NAME,…]             time each feature through each interface, beside RocketMQ
 //	bench list                                  list the workloads
 //	bench probe|send|pull|ceiling|nats          run one component
 package main
@@ -40,7 +41,7 @@ func main() {
 func run(ctx context.Context, args []string) error {
 	parts := map[string]func(context.Context, []string) error{
 		"ceiling": ceilingPart, "nats": natsPart, "send": sendPart, "pull": pullPart, "probe": probePart, "large": largePart,
-		"clients": clientsPart, "storm": stormPart, "overload": overloadPart,
+		"clients": clientsPart, "storm": stormPart, "overload": overloadPart, "matrix": matrixPart,
 		"list": func(context.Context, []string) error {
 			for _, w := range workloads() {
 				fmt.Printf("%-21s %s: %s\n", w, w.heading(), w.title)

@@ -72,12 +72,20 @@ func startClient(ctx context.Context, parent, classPath, class string, options .
 
 func (c *javaClient) stop() error { return errors.Join(c.in.Close(), c.cmd.Wait()) }
 
+// passError is the failure of a pass after which the client can make others.
+type passError string
+
+func (e passError) Error() string { return string(e) }
+
 // run makes one pass at rate messages per second or, with 0, as fast as the consumers keep up. The sample has no CPU time.
 func (c *javaClient) run(addr, topic string, rate int, d time.Duration) (s sample, err error) {
 	if _, err := fmt.Fprintln(c.in, addr, topic, rate, d.Milliseconds()); err != nil {
 		return s, err
 	}
 	for c.out.Scan() {
+		if cause, ok := strings.CutPrefix(c.out.Text(), "failed "); ok {
+			return s, passError(cause)
+		}
 		if line, ok := strings.CutPrefix(c.out.Text(), "result "); ok {
 			var took, p50, p99 time.Duration
 			_, err := fmt.Sscan(line, &s.messages, &took, &p50, &p99)
@@ -95,6 +103,9 @@ type deployment struct {
 	topic  string // officialTopic if empty
 	pids   []int
 	client *javaClient
+
+	grpcAddr   string   // of a proxy
+	connection []string // the flags of the administrator's commands
 }
 
 // pass counts the CPU time of all servers, without their JIT compilers.

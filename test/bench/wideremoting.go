@@ -56,7 +56,7 @@ func (c *comparison) wideRocketMQ(ctx context.Context, dir string, undo *cleanup
 	if err != nil {
 		return nil, err
 	}
-	both, err := c.startRocketMQCluster(ctx, dir, id, undo)
+	both, err := c.startRocketMQCluster(ctx, dir, id, nil, undo)
 	if err != nil {
 		return nil, err
 	}

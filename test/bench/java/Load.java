@@ -26,9 +26,12 @@ public abstract class Load {
 
     /** The most messages that an unthrottled pass has sent and a group has not received. */
     private static final int WINDOW = LINGER_MILLIS == null ? 1024 : 8192;
-    private static final long STALL_NANOS = 120_000_000_000L;
 
-    private static final class Pass {
+    /** A subclass may change these between passes. A pass without groups ends with its last acknowledgement. */
+    int groups = GROUPS, bodyBytes = BODY_BYTES, window = WINDOW;
+    long stallNanos = 120_000_000_000L;
+
+    final class Pass {
         final long began = System.nanoTime();
         final AtomicInteger acknowledged = new AtomicInteger(), samples = new AtomicInteger();
         final AtomicIntegerArray received = new AtomicIntegerArray(GROUPS);
@@ -37,7 +40,7 @@ public abstract class Load {
 
         int completed() {
             int least = acknowledged.get();
-            for (int group = 0; group < GROUPS; group++) {
+            for (int group = 0; group < groups; group++) {
                 least = Math.min(least, received.get(group));
             }
             return least;
@@ -45,7 +48,7 @@ public abstract class Load {
 
         void await(int count) {
             for (long since = System.nanoTime(); completed() < count; LockSupport.parkNanos(500_000)) {
-                if (failure != null || System.nanoTime() - since > STALL_NANOS) {
+                if (failure != null || System.nanoTime() - since > stallNanos) {
                     throw new IllegalStateException(
                             "awaited " + count + " messages; acknowledged " + acknowledged + ", received " + received, failure);
                 }
@@ -53,7 +56,7 @@ public abstract class Load {
         }
     }
 
-    private volatile Pass pass;
+    volatile Pass pass;
 
     static String groupName(String topic, int group) {
         return topic + "-" + group;
@@ -61,6 +64,9 @@ public abstract class Load {
 
     /** Sends a message, and calls done with the failure or null. */
     abstract void send(byte[] body, Consumer<Throwable> done) throws Exception;
+
+    /** Sends the messages that send has held back. */
+    void flush() throws Exception {}
 
     final void received(int group, byte[] body) {
         Pass p = pass;
@@ -75,7 +81,13 @@ public abstract class Load {
         p.received.incrementAndGet(group);
     }
 
-    private String run(long rate, long nanos) throws Exception {
+    String run(long rate, long nanos) throws Exception {
+        int sent = offer(rate, nanos);
+        return result(sent, System.nanoTime() - pass.began);
+    }
+
+    /** Begins a pass, and returns the number of its messages once they are complete. */
+    final int offer(long rate, long nanos) throws Exception {
         Pass p = pass = new Pass();
         Consumer<Throwable> done = failure -> {
             if (failure == null) {
@@ -86,7 +98,7 @@ public abstract class Load {
         };
         int sent = 0;
         for (long began = System.nanoTime(); ; sent++) {
-            p.await(sent - WINDOW);
+            p.await(sent - window);
             long scheduled = rate == 0 ? System.nanoTime() : began + sent * 1_000_000_000L / rate;
             if (scheduled - began >= nanos) {
                 break;
@@ -94,13 +106,17 @@ public abstract class Load {
             for (long wait; (wait = scheduled - System.nanoTime()) > 0; ) {
                 LockSupport.parkNanos(wait);
             }
-            send(ByteBuffer.allocate(BODY_BYTES).putLong(scheduled).array(), done);
+            send(ByteBuffer.allocate(bodyBytes).putLong(scheduled).array(), done);
         }
+        flush();
         p.await(sent);
-        long took = System.nanoTime() - p.began;
-        long[] sorted = Arrays.copyOf(p.latencies, Math.min(p.samples.get(), p.latencies.length));
+        return sent;
+    }
+
+    final String result(int messages, long took) {
+        long[] sorted = Arrays.copyOf(pass.latencies, Math.clamp(pass.samples.get(), 1, pass.latencies.length));
         Arrays.sort(sorted);
-        return "result " + sent + " " + took + " " + sorted[sorted.length / 2] + " " + sorted[(int) (sorted.length * 0.99)];
+        return "result " + messages + " " + took + " " + sorted[sorted.length / 2] + " " + sorted[(int) (sorted.length * 0.99)];
     }
 
     interface Connector {

@@ -56,13 +56,17 @@ public class RocketMQLoad extends Load {
         producer.start();
     }
 
-    private static RPCHook signer() {
+    static RPCHook signer() {
         return USER == null ? null : new AclClientRPCHook(new SessionCredentials(USER, PASSWORD));
     }
 
     @Override
     void send(byte[] body, Consumer<Throwable> done) throws Exception {
-        producer.send(new Message(topic, body), new SendCallback() {
+        producer.send(new Message(topic, body), callback(done));
+    }
+
+    static SendCallback callback(Consumer<Throwable> done) {
+        return new SendCallback() {
             @Override
             public void onSuccess(SendResult result) {
                 done.accept(result.getSendStatus() == SendStatus.SEND_OK ? null : new IllegalStateException(result.toString()));
@@ -72,6 +76,6 @@ public class RocketMQLoad extends Load {
             public void onException(Throwable failure) {
                 done.accept(failure);
             }
-        });
+        };
     }
 }

@@ -1,0 +1,142 @@
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.function.Consumer;
+
+/**
+ * One producer and one consumer of a feature. Standard input has the lines of Load, with topics named PREFIX_FEATURE_BYTES_SUFFIX. The consumer
+ * group has the topic's name. The clients of a topic run until a line names another. A pass that fails prints "failed CAUSE".
+ *
+ * <p>For a backlog, an unthrottled pass with a length only sends. One without a length consumes those messages.
+ */
+public abstract class Feature extends Load {
+    /** The delay of timers, delay levels and retries. */
+    static final int DELAY_MILLIS = 1000;
+    static final int FEW_KEYS = 16, BATCH = 32;
+    /** For calls that only have a blocking form. */
+    static final ExecutorService BLOCKING = Executors.newVirtualThreadPerTaskExecutor();
+
+    final String address, topic, name;
+    /** Counts the sends. Only the sending thread uses it. */
+    int sequence;
+
+    private final Deque<AutoCloseable> clients = new ArrayDeque<>();
+    private AutoCloseable consumer;
+    private int backlog;
+
+    Feature(String address, String topic) {
+        this.address = address;
+        this.topic = topic;
+        String[] parts = topic.split("_");
+        name = parts[1];
+        groups = 1;
+        bodyBytes = Integer.parseInt(parts[2]);
+        window = Math.clamp((16 << 20) / bodyBytes, 16, 4096);
+        stallNanos = 40_000_000_000L;
+    }
+
+    abstract AutoCloseable startProducer() throws Exception;
+
+    /** Returns null if the feature has no consumer. */
+    abstract AutoCloseable startConsumer() throws Exception;
+
+    interface Call {
+        void run() throws Exception;
+    }
+
+    static void inBackground(Consumer<Throwable> done, Call call) {
+        BLOCKING.execute(() -> {
+            try {
+                call.run();
+                done.accept(null);
+            } catch (Throwable e) {
+                done.accept(e);
+            }
+        });
+    }
+
+    /** Ends the pass, unless failure is null. */
+    final void failed(Throwable failure) {
+        if (failure != null) {
+            pass.failure = failure;
+        }
+    }
+
+    /** The filters pass every second message. It returns whether this one passes, and otherwise counts it as received. */
+    final boolean selected() {
+        boolean filtered = sequence % 2 == 1;
+        if (filtered) {
+            pass.received.incrementAndGet(0);
+        }
+        return !filtered;
+    }
+
+    @Override
+    final String run(long rate, long nanos) throws Exception {
+        if (!name.endsWith("backlog") || rate > 0) {
+            return super.run(rate, nanos);
+        }
+        if (nanos > 0) {
+            consumer.close();
+            groups = 0;
+            return result(backlog = offer(0, nanos), nanos);
+        }
+        groups = 1;
+        consumer = startConsumer();
+        pass.await(1);
+        int first = pass.completed();
+        long began = System.nanoTime();
+        pass.await(backlog);
+        return result(backlog, (System.nanoTime() - began) * backlog / Math.max(backlog - first, 1));
+    }
+
+    private void start() throws Exception {
+        consumer = startConsumer();
+        clients.push(() -> {
+            if (consumer != null) {
+                consumer.close();
+            }
+        });
+        clients.push(startProducer());
+    }
+
+    private void stop() throws Exception {
+        while (!clients.isEmpty()) {
+            clients.pop().close();
+        }
+    }
+
+    interface Factory {
+        Feature create(String address, String topic);
+    }
+
+    /** Runs passes until standard input closes, and then ends the JVM. The topic "-" only stops the clients. */
+    static void serveFeatures(Factory factory) throws Exception {
+        Feature current = null;
+        BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
+        for (String line; (line = in.readLine()) != null; ) {
+            String[] words = line.split(" ");
+            try {
+                if (current != null && !current.topic.equals(words[1])) {
+                    Feature previous = current;
+                    current = null;
+                    previous.stop();
+                }
+                if (words[1].equals("-")) {
+                    System.out.println("result 0 1 0 0");
+                    continue;
+                }
+                if (current == null) {
+                    (current = factory.create(words[0], words[1])).start();
+                }
+                System.out.println(current.run(Long.parseLong(words[2]), Long.parseLong(words[3]) * 1_000_000));
+            } catch (Exception e) {
+                System.out.println(("failed " + e + (e.getCause() == null ? "" : ": " + e.getCause())).replace('\n', ' '));
+            }
+        }
+        Runtime.getRuntime().halt(0);
+    }
+}

@@ -1,0 +1,264 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/test/process"
+)
+
+// The interfaces through which clients use a cluster.
+const (
+	viaDirect = "direct"
+	viaProxy  = "proxy"
+	viaGRPC   = "grpc"
+)
+
+// feature is a row of the matrix. Its name selects the clients' behaviour; see java/Feature.java.
+type feature struct {
+	name       string
+	interfaces []string
+	topicType  string
+	groupFlags []string
+}
+
+// matrixFeatures leaves out what a client or RocketMQ's proxy does not offer. Every gRPC consumer uses POP.
+func matrixFeatures() []feature {
+	all, remoting, direct, grpc := []string{viaDirect, viaProxy, viaGRPC}, []string{viaDirect, viaProxy}, []string{viaDirect}, []string{viaGRPC}
+	orderly := []string{"--orderly"}
+	return []feature{
+		{"plain", all, "normal", nil},
+		{"batch", remoting, "normal", nil},
+		{"ordered", all, "fifo", orderly},
+		{"manykeys", grpc, "fifo", orderly},
+		{"transaction", all, "transaction", nil},
+		{"timer", all, "delay", nil},
+		{"level", remoting, "delay", nil},
+		{"retry", all, "normal", nil},
+		{"deadletter", remoting, "normal", nil},
+		{"deadletter", grpc, "fifo", []string{"--orderly", "--retry-max", "0"}},
+		{"tag", all, "normal", nil},
+		{"sql92", all, "normal", nil},
+		{"broadcast", remoting, "normal", nil},
+		{"pop", direct, "normal", nil},
+		{"lite", grpc, "lite", nil},
+		{"priority", grpc, "priority", nil},
+		{"reply", direct, "normal", nil},
+		{"query", direct, "normal", nil},
+		{"backlog", all, "normal", nil},
+		{"coldbacklog", all, "normal", nil},
+	}
+}
+
+func (f feature) isBacklog() bool { return strings.HasSuffix(f.name, "backlog") }
+
+// matrixRun measures each feature through each interface.
+type matrixRun struct {
+	comparison
+
+	features, interfaces []string
+	sizes                []int
+	rate                 int
+	topics               int // created so far
+}
+
+func matrixPart(ctx context.Context, args []string) error {
+	r := &matrixRun{comparison: comparison{out: os.Stdout}}
+	f := flag.NewFlagSet("matrix", flag.ContinueOnError)
+	features := f.String("features", "", "features to measure; by default all")
+	interfaces := f.String("interfaces", "direct,proxy,grpc", "interfaces to measure")
+	sizes := f.String("sizes", "1024", "sizes of the bodies, in bytes")
+	f.IntVar(&r.rate, "rate", 1000, "messages a second; large ones are limited to 8 MiB a second")
+	f.DurationVar(&r.length, "d", officialPassMin, "length of a pass")
+	f.DurationVar(&r.warmLimit, "warm", time.Minute, "longest warm-up of the JVMs, for each interface")
+	f.BoolVar(&r.peers, "peers", true, "compare with RocketMQ")
+	f.StringVar(&r.baseline, "baseline", "", "another quorate binary to compare with")
+	if err := f.Parse(args); err != nil {
+		return err
+	}
+	if err := r.choose(*features, *interfaces, *sizes); err != nil {
+		return err
+	}
+	work, clean, err := workDir("")
+	if err != nil {
+		return err
+	}
+	defer clean()
+	r.dir = work
+	if r.binary, err = process.Build(ctx, work, "-trimpath"); err != nil {
+		return err
+	}
+	return r.withCleanup(func(dir string, undo *cleanup) error {
+		systems, err := r.startSystems(ctx, dir, undo)
+		if err != nil {
+			return err
+		}
+		return r.measureAll(ctx, systems)
+	})
+}
+
+func (r *matrixRun) choose(features, interfaces, sizes string) error {
+	var known []string
+	for _, f := range matrixFeatures() {
+		known = append(known, f.name)
+	}
+	if r.features, r.interfaces = slices.Compact(known), strings.Split(interfaces, ","); features != "" {
+		r.features = strings.Split(features, ",")
+	}
+	if slices.ContainsFunc(r.features, func(name string) bool { return !slices.Contains(known, name) }) {
+		return fmt.Errorf("the features are %s", strings.Join(slices.Compact(known), ", "))
+	}
+	if slices.ContainsFunc(r.interfaces, func(via string) bool { return via != viaDirect && via != viaProxy && via != viaGRPC }) {
+		return errors.New("the interfaces are direct, proxy and grpc")
+	}
+	for text := range strings.SplitSeq(sizes, ",") {
+		size, err := strconv.Atoi(text)
+		if err != nil || size < 8 || size > 2<<20 {
+			return fmt.Errorf("-sizes needs numbers from 8 to 2097152, not %q", text)
+		}
+		r.sizes = append(r.sizes, size)
+	}
+	if r.rate < 1 || r.length < time.Second {
+		return errors.New("-rate must be at least 1, and -d at least 1s")
+	}
+	return nil
+}
+
+func (r *matrixRun) measureAll(ctx context.Context, systems []matrixSystem) error {
+	for _, via := range r.interfaces {
+		for _, s := range systems {
+			if err := r.warm(ctx, s[via], via); err != nil {
+				return err
+			}
+		}
+	}
+	fmt.Print("| Feature | Interface | Bytes |")
+	for _, s := range systems {
+		fmt.Printf(" %s: a second; µs CPU; flushes; p99 ms |", s[viaProxy].name)
+	}
+	fmt.Printf(" CPU ÷ the last |\n|%s\n", strings.Repeat("---|", len(systems)+4))
+	for _, f := range matrixFeatures() {
+		for _, via := range f.interfaces {
+			for _, size := range r.sizes {
+				if !slices.Contains(r.features, f.name) || !slices.Contains(r.interfaces, via) {
+					continue
+				}
+				if err := r.measureRow(ctx, systems, f, via, size); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// measureRow prints the cause of a failed pass instead of its figures.
+func (r *matrixRun) measureRow(ctx context.Context, systems []matrixSystem, f feature, via string, size int) error {
+	row, cpu := fmt.Sprintf("| %s | %s | %d |", f.name, via, size), make([]float64, len(systems))
+	for i, system := range systems {
+		s, flushes, err := r.measureCell(ctx, system[via], f, size)
+		if cause, failed := errors.AsType[passError](err); failed {
+			row += fmt.Sprintf(" failed: %.300s |", cause)
+			continue
+		} else if err != nil {
+			return err
+		}
+		p99 := fmt.Sprintf("%.0f", s.p99/1e3)
+		if f.isBacklog() {
+			p99 = "–"
+		}
+		row, cpu[i] = row+fmt.Sprintf(" %.0f; %.0f; %.2f; %s |", s.rate, s.cpu, flushes, p99), s.cpu
+	}
+	if last := cpu[len(cpu)-1]; cpu[0] > 0 && last > 0 {
+		row += fmt.Sprintf(" %.2f", cpu[0]/last)
+	}
+	fmt.Println(row, "|")
+	return nil
+}
+
+// measureCell returns a pass, and the disks' flushes for each of its messages. A shorter pass before it lets the clients settle.
+func (r *matrixRun) measureCell(ctx context.Context, d *deployment, f feature, size int) (s sample, flushes float64, err error) {
+	if err := r.createFor(ctx, d, f, size); err != nil {
+		return s, 0, err
+	}
+	defer func() { err = errors.Join(err, stopClients(d)) }()
+	rate, length := min(r.rate, (8<<20)/size), r.length
+	if _, err := d.pass(rate, r.length/2); err != nil {
+		return s, 0, err
+	}
+	if f.isBacklog() {
+		if _, err = d.pass(0, r.length); err == nil && f.name == "coldbacklog" {
+			err = evictCommitLogs(r.dir, d.pids)
+		}
+		if err != nil {
+			return s, 0, err
+		}
+		rate, length = 0, 0
+	}
+	before, errBefore := diskFlushes()
+	s, err = d.pass(rate, length)
+	after, errAfter := diskFlushes()
+	return s, float64(after-before) / float64(s.messages), errors.Join(err, errBefore, errAfter)
+}
+
+func (r *matrixRun) warm(ctx context.Context, d *deployment, via string) error {
+	plain := matrixFeatures()[0]
+	if err := r.createFor(ctx, d, plain, bodyBytes); err != nil {
+		return err
+	}
+	if err := r.warmOfficial(d, r.rate); err != nil {
+		return fmt.Errorf("warm up through %s: %w", via, err)
+	}
+	return stopClients(d)
+}
+
+func stopClients(d *deployment) error {
+	_, err := d.client.run(d.addr, "-", 0, 0)
+	return err
+}
+
+// createFor gives d a new topic, and a consumer group of the same name.
+func (r *matrixRun) createFor(ctx context.Context, d *deployment, f feature, size int) error {
+	r.topics++
+	d.topic = fmt.Sprintf("%s_%s_%d_%d", officialTopic, f.name, size, r.topics)
+	group := append([]string{"group", "create", d.topic}, f.groupFlags...)
+	if f.name == "lite" {
+		group = append(group, "--lite", d.topic)
+	}
+	commands := [][]string{{"topic", "create", d.topic, "--queues", officialQueues, "--type", f.topicType}, group, {"topic", "route", d.topic}}
+	switch f.name {
+	case "pop":
+		commands = append(commands, []string{"group", "set-mode", d.topic, d.topic, "pop"})
+	case "retry": // a consumer would otherwise find the route only after 30 s
+		commands = append(commands, []string{"topic", "create", "%RETRY%" + d.topic, "--queues", "1"})
+	}
+	for _, args := range commands {
+		if err := command(ctx, r.binary, append(args, d.connection...)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// diskFlushes counts the cache flushes of all disks. Concurrent fsyncs can share one.
+func diskFlushes() (sum int64, err error) {
+	const flushesField = 18
+	stats, err := os.ReadFile("/proc/diskstats")
+	for line := range strings.Lines(string(stats)) {
+		if fields := strings.Fields(line); len(fields) > flushesField {
+			n, err := strconv.ParseInt(fields[flushesField], 10, 64)
+			if err != nil {
+				return 0, err
+			}
+			sum += n
+		}
+	}
+	return sum, err
+}
