@@ -97,7 +97,7 @@ func (b *Broker) authorityRoutes() []remoting.Route {
 func (b *Broker) passOn(tables [][]remoting.Route) [][]remoting.Route {
 	if b.authority != nil {
 		for i := range tables {
-			tables[i] = b.forwardChanges(b.authority.PassOn(tables[i]))
+			tables[i] = b.forwardChanges(b.authority.PassOn(tables[i], b.pulling.Origin))
 		}
 	}
 	return tables

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/consumer/rewind"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
+	"github.com/quorate/quorate/internal/remoting"
 	"github.com/quorate/quorate/internal/store"
 )
 
@@ -126,6 +127,16 @@ func (o *op) lookUpLostTail(context.Context) error {
 		return o.h.readFailed(err)
 	}
 	return nil
+}
+
+// Origin returns the fields with which a former master passes on a broadcasting client's request. The master has no heartbeat of that
+// client, and would treat its position as that of its group.
+func (h *Handlers) Origin(x *remoting.Exchange) protocol.ExtFields {
+	id, broadcasts, _ := h.deps.Rewinds.Client(rewind.Consumer{Group: x.Command.Ext.Get("consumerGroup"), Connection: x.Conn.ID()})
+	if !broadcasts {
+		return nil
+	}
+	return protocol.ExtFields{}.Add("quorateClientId", id).Add("quorateBroadcasts", "true")
 }
 
 // originOf reads the fields of a forwardedPull, or of a pull that a former master has passed on.

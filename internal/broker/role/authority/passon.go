@@ -21,11 +21,14 @@ const passOnMax = time.Minute
 
 // PassOn makes routes whose requests go to the group's master while this broker is drained, and for Config.PassOn after it was
 // master or started. RocketMQ's clients ask who is master every 30 s (pollNameServerInterval), and until then send to the last one.
-func (k *Keeper) PassOn(routes []remoting.Route) []remoting.Route {
+// describe returns the fields that tell the master what only this broker knows of a request's client.
+func (k *Keeper) PassOn(routes []remoting.Route, describe func(*remoting.Exchange) protocol.ExtFields) []remoting.Route {
 	out := slices.Clone(routes)
 	for i, r := range out {
 		if request.RuleOf(r.Code).Forwarded {
-			out[i] = r.Unless(k.passesOn, k.passOn)
+			out[i] = r.Unless(k.passesOn, func(ctx context.Context, x *remoting.Exchange) (*remoting.Reply, error) {
+				return k.passOn(ctx, x, describe(x))
+			})
 		}
 	}
 	return out
@@ -48,7 +51,7 @@ func (k *Keeper) mayBeMistaken() {
 
 // passOn asks the master and gives its answer, label and all. A refusal of one that is master to be is no answer yet: of a
 // send from before the append, or of a pull, after which RocketMQ's consumers would pause for seconds.
-func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Reply, error) {
+func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange, client protocol.ExtFields) (*remoting.Reply, error) {
 	if _, again := x.Command.Ext.Lookup(protocol.FieldPassedOn); again {
 		return notPassedOn("this broker is no longer master"), nil
 	}
@@ -59,7 +62,7 @@ func (k *Keeper) passOn(ctx context.Context, x *remoting.Exchange) (*remoting.Re
 		return nil, protocol.Errorf(protocol.SystemBusy, "too many requests are waiting to be forwarded to the master")
 	}
 	cmd := x.Command
-	cmd.Ext = slices.Clip(cmd.Ext).Add(protocol.FieldPassedOn, "true").Add(protocol.FieldBornHost, x.Conn.RemoteAddr().String())
+	cmd.Ext = slices.Concat(cmd.Ext, client).Add(protocol.FieldPassedOn, "true").Add(protocol.FieldBornHost, x.Conn.RemoteAddr().String())
 	cmd.Flag &^= protocol.FlagOneway // only a response shows that the new master was not ready
 	if request.Unanswered(&cmd) {
 		return remoting.NoReply, nil
