@@ -66,7 +66,7 @@ func (o *ordinary) declareEffects() {
 // checkEvent follows the end of an event.
 func (o *ordinary) checkEvent(r *rand.Rand) {
 	o.checkDelivery(pick(r, o.consumers...))
-	if o.freeDisks() && o.awaitMembers() {
+	if o.freeDisks() && o.awaitMembers() && o.freeDisks() { // a member that returns fills its disk only while it catches up
 		o.checkHealth()
 		o.checkElections()
 	}
