@@ -109,11 +109,12 @@ func (r *matrixRun) choose(features, interfaces, sizes string) error {
 	for _, f := range matrixFeatures() {
 		known = append(known, f.name)
 	}
-	if r.features, r.interfaces = slices.Compact(known), strings.Split(interfaces, ","); features != "" {
+	known = slices.Compact(known)
+	if r.features, r.interfaces = known, strings.Split(interfaces, ","); features != "" {
 		r.features = strings.Split(features, ",")
 	}
 	if slices.ContainsFunc(r.features, func(name string) bool { return !slices.Contains(known, name) }) {
-		return fmt.Errorf("the features are %s", strings.Join(slices.Compact(known), ", "))
+		return fmt.Errorf("the features are %s", strings.Join(known, ", "))
 	}
 	if slices.ContainsFunc(r.interfaces, func(via string) bool { return via != viaDirect && via != viaProxy && via != viaGRPC }) {
 		return errors.New("the interfaces are direct, proxy and grpc")

@@ -35,7 +35,7 @@ func (b *bottleneck) startJavaClient(ctx context.Context, dir string, undo *clea
 		return err
 	}
 	// A heap that grows during the flood stops the JVM for seconds, while the kernel maps its pages.
-	options := append([]string{"-Xms6g", "-Xmx6g", "-XX:+AlwaysPreTouch", "--sun-misc-unsafe-memory-access=allow", "--enable-native-access=ALL-UNNAMED"}, b.javaOptions...)
+	options := append([]string{"-Xms6g", "-Xmx6g", "--sun-misc-unsafe-memory-access=allow", "--enable-native-access=ALL-UNNAMED"}, b.javaOptions...)
 	client, err := startClient(ctx, dir, classPath, class, options...)
 	if err != nil {
 		return err
