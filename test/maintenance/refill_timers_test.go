@@ -65,3 +65,28 @@ func TestAReplicaPassesUnindexedTimersOnceItsMasterHasCopiedThem(t *testing.T) {
 		b.awaitBothTimers()
 	})
 }
+
+func TestARefillDoesNotRepeatATimerThatWasDeliveredBeforeTheFirstIndexedOne(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.FakeTime, func(_ *testing.T, rig *cluster.Cluster) {
+		b := staticBacklog(rig, 2, nil)
+		b.OK(b.SendTo(0, "Later", "delivered", "TIMER_DELAY_MS\x0120000"))
+		for range 6 {
+			b.OK(b.SendTo(0, "Filler", strings.Repeat("x", 200<<10), ""))
+		}
+		cluster.Wait(b, func() bool { return slices.Contains(b.Bodies(0, "Later"), "delivered") })
+		b.OK(b.SendTo(0, "Later", "pending", "TIMER_DELAY_MS\x01180000"))
+		n := b.Nodes[0]
+		b.Stop(0)
+		require.NoError(b, n.Disk.Remove(n.Dir+"/commitlog/00000000000000000000"))
+		require.NoError(b, vfs.RemoveTree(n.Disk, n.Dir+"/quorate-timers"))
+		b.disks[0].percent.Store(82) // too full for a refill
+		b.Start(0)
+		b.AwaitTimers(0, 1)
+		b.disks[0].percent.Store(10)
+		b.awaitWhole(0)
+		time.Sleep(3 * time.Minute)
+		cluster.Wait(b, func() bool { return slices.Contains(b.Bodies(0, "Later"), "pending") })
+		require.Equal(b, []string{"delivered", "pending"}, b.Bodies(0, "Later"))
+	})
+}

@@ -72,7 +72,7 @@ func (t *Timers) step(logEnd, queueEnd int64, noMarks bool) (done bool, err erro
 			return false, err
 		}
 	}
-	if p.Scanned = max(p.Scanned, t.deps.Log.Begin()); noMarks {
+	if p.Scanned = max(p.Scanned, t.deps.Log.Begin()); noMarks && p.Next > 0 { // a rebuild reads every mark
 		p.Scanned = max(p.Scanned, logEnd)
 	}
 	if p.Scanned < logEnd {

@@ -19,29 +19,37 @@ var errAwaited = errors.New("pending timers may be in CommitLog files that only 
 func (t *Timers) passMissing(seq int64) error {
 	log := t.deps.Log
 	low, _ := log.QueueBounds(topic.WheelTimer, 0)
-	if seq = max(seq, t.settled.Load()); seq >= low {
+	if seq >= low {
 		return nil
 	}
-	if log.AwaitsFiles() {
+	unsettled := low - max(seq, t.settled.Load())
+	if unsettled > 0 && log.AwaitsFiles() {
 		return errAwaited
 	}
-	if _, lacks := log.LacksUnexpired(); lacks && !t.deps.Replica() {
-		t.deps.Logger.Warn(givenUp, "timers_max", low-seq)
+	if _, lacks := log.LacksUnexpired(); unsettled > 0 && lacks && !t.deps.Replica() {
+		t.deps.Logger.Warn(givenUp, "timers_max", unsettled)
 		t.settled.Store(low)
 	}
 	t.passed = max(t.passed, low)
 	return nil
 }
 
-// checkRefilled indexes the timer queue again once a refill has brought back records that this broker has passed. The marks say which
-// of them are still pending. The caller holds following.
+// checkRefilled rebuilds the index once a refill has brought back records that this broker has passed. It reads the marks again too,
+// because it has skipped those before its first timer. An index that is in use waits for the end of the refill. The caller holds
+// following.
 func (t *Timers) checkRefilled() error {
-	if low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0); low >= t.passed || t.deps.Log.AwaitsFiles() {
+	low, _ := t.deps.Log.QueueBounds(topic.WheelTimer, 0)
+	if low >= t.passed || t.index.Position().Next >= t.passed && t.deps.Log.AwaitsFiles() {
 		return nil
 	}
 	t.passed = 0
 	t.finished.Store(0)
-	return t.index.Reset(true)
+	adopted := t.index.Adopted()
+	err := t.index.Reset(false)
+	for _, mark := range adopted {
+		t.index.Adopt(mark)
+	}
+	return err
 }
 
 // checkMissing fails while timers are pending in files that a refill may bring back, because the mark of a later timer's copy would
