@@ -89,22 +89,30 @@ func halfIdleRate(all []*deployment, unthrottled []results.System) (int, error) 
 	return max(rate, rateMin), nil
 }
 
-// startClusters returns Quorate and the baseline through their proxies. With the peers, it adds each system's other usual
-// deployment on the same servers: Quorate without proxies, RocketMQ with one, and Kafka with fsync.
-func (c *comparison) startClusters(ctx context.Context, dir string, options []string, undo *cleanup) (all []*deployment, err error) {
-	var authorities []string
+// startBuilds returns Quorate and the baseline through their proxies, and their certificate authorities. With the peers, it adds
+// Quorate without proxies.
+func (c *comparison) startBuilds(ctx context.Context, dir string, undo *cleanup) (all []*deployment, authorities []string, err error) {
 	for i, b := range c.builds() {
 		h, err := startHosts(ctx, dir, b, i, undo)
 		if err == nil {
 			err = prepareForLoad(ctx, b.binary, h.connection())
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		authorities, all = append(authorities, h.adminFile("ca.crt")), append(all, h.proxied())
 		if c.peers && i == 0 {
 			all = append(all, h.direct())
 		}
+	}
+	return all, authorities, nil
+}
+
+// startClusters adds the peers to the builds: RocketMQ without and with a proxy, and Kafka without and with fsync.
+func (c *comparison) startClusters(ctx context.Context, dir string, options []string, undo *cleanup) ([]*deployment, error) {
+	all, authorities, err := c.startBuilds(ctx, dir, undo)
+	if err != nil {
+		return nil, err
 	}
 	var kafka []*deployment
 	if c.peers {
@@ -120,11 +128,14 @@ func (c *comparison) startClusters(ctx context.Context, dir string, options []st
 		if err != nil {
 			return nil, err
 		}
-		flushing := *k
-		flushing.name, flushing.topic = k.name+", fsync", fsyncTopic
-		authorities, all, kafka = append(authorities, id.adminFile("ca.crt")), append(all, java...), []*deployment{k, &flushing}
+		authorities, all, kafka = append(authorities, id.adminFile("ca.crt")), append(all, java...), []*deployment{k, withFsync(*k)}
 	}
 	return append(all, kafka...), shareTLSClient(ctx, dir, all, options, authorities, undo)
+}
+
+func withFsync(kafka deployment) *deployment {
+	kafka.name, kafka.topic = kafka.name+", fsync", fsyncTopic
+	return &kafka
 }
 
 // shareTLSClient gives the deployments one RocketMQ client, which trusts those certificate authorities.

@@ -45,8 +45,9 @@ type sample struct {
 	rate, cpu, p50, p99 float64
 
 	// Measured only under official clients.
-	messages int64
-	switches float64 // context switches per message
+	messages       int64
+	switches       float64 // context switches per message
+	sent, consumed float64 // a second, in the second half of the sends
 }
 
 func (c *comparison) run(ctx context.Context, wanted []workload) (err error) {

@@ -34,6 +34,7 @@ var figures = []figure{
 	{"mixed", "official Java clients, 2,000 messages a second and two consumer groups; one broker, async flush", mixedLoad},
 	{"cluster", "official Java clients and two consumer groups; three copies, sync flush, proxy, TLS and ACL", recommendedCluster},
 	{"cluster-default", "the same with clients that do not batch, at 200 and 1,000 messages a second", defaultClients},
+	{"cluster-keepup", "the same with the OpenMessaging Benchmark's client settings: how fast one consumer keeps up, beside Kafka with fsync", keepUp},
 	{"cluster-groups", "the same cluster with three replica groups and with one: CPU per message of each host", spreadGroups},
 	{"cluster-wide", "100 topics, 1,000 producers and 1,000 consumers at 10,000 messages a second; three copies, TLS and ACL", wideCluster},
 	{"serial", "CPU per message in each serial stage of a broker, and the rate that this allows on 16 cores", serialStages},

@@ -88,7 +88,7 @@ func (c *javaClient) run(addr, topic string, rate int, d time.Duration) (s sampl
 		}
 		if line, ok := strings.CutPrefix(c.out.Text(), "result "); ok {
 			var took, p50, p99 time.Duration
-			_, err := fmt.Sscan(line, &s.messages, &took, &p50, &p99)
+			_, err := fmt.Sscan(line, &s.messages, &took, &p50, &p99, &s.sent, &s.consumed)
 			s.rate, s.p50, s.p99 = float64(s.messages)/took.Seconds(), us(p50), us(p99)
 			return s, err
 		}

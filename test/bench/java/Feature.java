@@ -126,7 +126,7 @@ public abstract class Feature extends Load {
                     previous.stop();
                 }
                 if (words[1].equals("-")) {
-                    System.out.println("result 0 1 0 0");
+                    System.out.println("result 0 1 0 0 0 0");
                     continue;
                 }
                 if (current == null) {

@@ -38,6 +38,9 @@ public class KafkaLoad extends Load {
             Properties settings = settings(brokers, USER);
             settings.put("group.id", groupName(topic, group));
             settings.put("auto.offset.reset", "earliest");
+            if (OPEN_MESSAGING) {
+                settings.put("max.partition.fetch.bytes", 10 << 20);
+            }
             KafkaConsumer<byte[], byte[]> consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
             new Thread(() -> {
                 consumer.subscribe(List.of(topic));
@@ -47,7 +50,10 @@ public class KafkaLoad extends Load {
             }).start();
         }
         Properties settings = settings(brokers, USER);
-        if (LINGER_MILLIS != null) {
+        if (OPEN_MESSAGING) {
+            settings.put("linger.ms", 1);
+            settings.put("batch.size", 1 << 20);
+        } else if (LINGER_MILLIS != null) {
             settings.put("linger.ms", LINGER_MILLIS);
             settings.put("batch.size", BATCH_BYTES);
         }

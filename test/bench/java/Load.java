@@ -8,28 +8,39 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicIntegerArray;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Consumer;
+import java.util.function.IntSupplier;
 
 /**
  * One asynchronous producer and two consumer groups. Each line of standard input, "ADDRESS TOPIC RATE MILLISECONDS", runs a pass; a
- * rate of 0 sends as fast as both groups consume. It prints "result MESSAGES NANOSECONDS P50 P99", with the latency from the scheduled send
- * time to the consumer in nanoseconds.
+ * rate of 0 sends as fast as both groups consume. It prints "result MESSAGES NANOSECONDS P50 P99 SENT CONSUMED", with the latency from the
+ * scheduled send time to the consumer in nanoseconds, and the messages a second that were acknowledged and consumed in the second
+ * half of the sends. Unlike in the whole pass, a constant latency does not lower those.
  */
 public abstract class Load {
     /** The names of all topics and groups begin with it. */
     static final String PREFIX = "Mixed";
-    static final int GROUPS = 2, QUEUES = 8, BODY_BYTES = 1024;
+    /** The clients have the settings of the OpenMessaging Benchmark's drivers. There is one group, and the producer does not wait for it. */
+    static final boolean OPEN_MESSAGING = Boolean.getBoolean("openMessaging");
+    static final int GROUPS = OPEN_MESSAGING ? 1 : 2, QUEUES = 8, BODY_BYTES = 1024;
     /** How long a producer may wait for more messages; null keeps the client's defaults. */
     static final Integer LINGER_MILLIS = Integer.getInteger("linger");
     static final int BATCH_BYTES = 128 << 10;
     /** Null without access control. */
     static final String USER = System.getProperty("user"), PASSWORD = System.getProperty("password");
 
-    /** The most messages that an unthrottled pass has sent and a group has not received. */
-    private static final int WINDOW = LINGER_MILLIS == null ? 1024 : 8192;
+    /** The most messages in flight. Both of OpenMessaging's producers hold up to 32 MiB. */
+    private static final int WINDOW = OPEN_MESSAGING ? 32768 : LINGER_MILLIS == null ? 1024 : 8192;
 
     /** A subclass may change these between passes. A pass without groups ends with its last acknowledgement. */
     int groups = GROUPS, bodyBytes = BODY_BYTES, window = WINDOW;
     long stallNanos = 120_000_000_000L;
+
+    record Counts(long at, long sent, long consumed) {
+        String ratesSince(Counts earlier) {
+            long nanos = Math.max(at - earlier.at, 1);
+            return (sent - earlier.sent) * 1_000_000_000L / nanos + " " + (consumed - earlier.consumed) * 1_000_000_000L / nanos;
+        }
+    }
 
     final class Pass {
         final long began = System.nanoTime();
@@ -37,6 +48,11 @@ public abstract class Load {
         final AtomicIntegerArray received = new AtomicIntegerArray(GROUPS);
         final long[] latencies = new long[1 << 20];
         volatile Throwable failure;
+        Counts halfway, atLastSend;
+
+        Counts counts() {
+            return new Counts(System.nanoTime(), acknowledged.get(), received.get(0));
+        }
 
         int completed() {
             int least = acknowledged.get();
@@ -47,7 +63,11 @@ public abstract class Load {
         }
 
         void await(int count) {
-            for (long since = System.nanoTime(); completed() < count; LockSupport.parkNanos(500_000)) {
+            await(count, this::completed);
+        }
+
+        void await(int count, IntSupplier progress) {
+            for (long since = System.nanoTime(); progress.getAsInt() < count; LockSupport.parkNanos(500_000)) {
                 if (failure != null || System.nanoTime() - since > stallNanos) {
                     throw new IllegalStateException(
                             "awaited " + count + " messages; acknowledged " + acknowledged + ", received " + received, failure);
@@ -96,10 +116,14 @@ public abstract class Load {
                 p.failure = failure;
             }
         };
+        IntSupplier progress = OPEN_MESSAGING ? p.acknowledged::get : p::completed;
         int sent = 0;
         for (long began = System.nanoTime(); ; sent++) {
-            p.await(sent - window);
+            p.await(sent - window, progress);
             long scheduled = rate == 0 ? System.nanoTime() : began + sent * 1_000_000_000L / rate;
+            if (p.halfway == null && scheduled - began >= nanos / 2) {
+                p.halfway = p.counts();
+            }
             if (scheduled - began >= nanos) {
                 break;
             }
@@ -108,6 +132,7 @@ public abstract class Load {
             }
             send(ByteBuffer.allocate(bodyBytes).putLong(scheduled).array(), done);
         }
+        p.atLastSend = p.counts();
         flush();
         p.await(sent);
         return sent;
@@ -116,7 +141,8 @@ public abstract class Load {
     final String result(int messages, long took) {
         long[] sorted = Arrays.copyOf(pass.latencies, Math.clamp(pass.samples.get(), 1, pass.latencies.length));
         Arrays.sort(sorted);
-        return "result " + messages + " " + took + " " + sorted[sorted.length / 2] + " " + sorted[(int) (sorted.length * 0.99)];
+        return "result " + messages + " " + took + " " + sorted[sorted.length / 2] + " " + sorted[(int) (sorted.length * 0.99)]
+                + " " + pass.atLastSend.ratesSince(pass.halfway);
     }
 
     interface Connector {

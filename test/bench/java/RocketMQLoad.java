@@ -47,8 +47,8 @@ public class RocketMQLoad extends Load {
         producer.setNamesrvAddr(addresses[GROUPS % addresses.length]);
         producer.setMqClientApiTimeout(60_000);
         producer.setSendMsgTimeout(60_000);
+        producer.setAutoBatch(OPEN_MESSAGING || LINGER_MILLIS != null);
         if (LINGER_MILLIS != null) {
-            producer.setAutoBatch(true);
             producer.batchMaxDelayMs(LINGER_MILLIS);
             producer.batchMaxBytes(BATCH_BYTES);
             producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
