@@ -21,7 +21,7 @@ var (
 
 // recommendedCluster compares three secured copies under official clients that batch: unthrottled, and then all at one rate.
 func recommendedCluster(ctx context.Context, c *comparison) error {
-	return c.withClusters(ctx, batching, func(all []*deployment) error {
+	return c.withClusters(ctx, c.startClusters, batching, func(all []*deployment) error {
 		c.say("as fast as the consumers keep up:")
 		unthrottled, err := c.compareOfficial(all, 0)
 		if err != nil {
@@ -37,7 +37,7 @@ func recommendedCluster(ctx context.Context, c *comparison) error {
 
 // defaultClients compares the same clusters under clients with default settings, at rates at which each message wakes the servers.
 func defaultClients(ctx context.Context, c *comparison) error {
-	return c.withClusters(ctx, signIn, func(all []*deployment) error { return c.compareAt(all, 200, 1000) })
+	return c.withClusters(ctx, c.startClusters, signIn, func(all []*deployment) error { return c.compareAt(all, 200, 1000) })
 }
 
 func (c *comparison) compareAt(all []*deployment, rates ...int) error {
@@ -50,14 +50,17 @@ func (c *comparison) compareAt(all []*deployment, rates ...int) error {
 	return nil
 }
 
+// clusterStarter starts the systems of a comparison, and their clients with those JVM options.
+type clusterStarter func(ctx context.Context, dir string, options []string, undo *cleanup) ([]*deployment, error)
+
 // withClusters starts and warms each system's cluster, with those JVM options for its client.
-func (c *comparison) withClusters(ctx context.Context, options []string, compare func([]*deployment) error) error {
+func (c *comparison) withClusters(ctx context.Context, start clusterStarter, options []string, compare func([]*deployment) error) error {
 	if why := javapeer.Missing(); why != "" {
 		c.say("skipped: %s", why)
 		return nil
 	}
 	return c.withCleanup(func(dir string, undo *cleanup) error {
-		all, err := c.startClusters(ctx, dir, options, undo)
+		all, err := start(ctx, dir, options, undo)
 		if err != nil {
 			return err
 		}

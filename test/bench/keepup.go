@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"github.com/quorate/quorate/test/javapeer"
 )
 
 const (
@@ -17,18 +15,8 @@ const (
 
 // keepUp measures a producer that does not wait for its consumer. It leaves out RocketMQ, which fails sends under that load.
 func keepUp(ctx context.Context, c *comparison) error {
-	if why := javapeer.Missing(); why != "" {
-		c.say("skipped: %s", why)
-		return nil
-	}
-	return c.withCleanup(func(dir string, undo *cleanup) error {
-		all, err := c.startForKeepUp(ctx, dir, undo)
-		if err != nil {
-			return err
-		}
-		if err := c.warmAll(all); err != nil {
-			return err
-		}
+	options := append([]string{"-DopenMessaging=true"}, signIn...)
+	return c.withClusters(ctx, c.startForKeepUp, options, func(all []*deployment) error {
 		if err := c.compareAt(all, 5000, 20000); err != nil {
 			return err
 		}
@@ -36,8 +24,7 @@ func keepUp(ctx context.Context, c *comparison) error {
 	})
 }
 
-func (c *comparison) startForKeepUp(ctx context.Context, dir string, undo *cleanup) ([]*deployment, error) {
-	options := append([]string{"-DopenMessaging=true"}, signIn...)
+func (c *comparison) startForKeepUp(ctx context.Context, dir string, options []string, undo *cleanup) ([]*deployment, error) {
 	all, authorities, err := c.startBuilds(ctx, dir, undo)
 	if err != nil {
 		return nil, err
