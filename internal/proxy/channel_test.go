@@ -25,13 +25,44 @@ func TestClientsShareTrunksUnlessThatIsTurnedOff(t *testing.T) {
 			}
 			want := [2]int64{clients, 0}
 			if enabled {
-				want = [2]int64{int64(r.proxy.cfg.trunks()), clients}
+				want = [2]int64{int64(2 * r.proxy.cfg.trunkPairs()), clients}
 			}
 			stats := &r.proxy.forwarder.Stats
 			require.Equal(r, want, [2]int64{stats.Connections.Load(), stats.Channels.Load()})
 			require.EqualValues(r, want[1], r.brokers[a1].Channels())
 		}, func(cfg *Config) { cfg.Channels = enabled })
 	}
+}
+
+func TestConsumersDoNotShareATrunkWithProducers(t *testing.T) {
+	withBrokers(t, true, func(r *rig) {
+		producers := map[*remoting.Conn]bool{}
+		for range r.proxy.cfg.trunkPairs() {
+			r.producer().send("send")
+			producers[r.expect(a1, "send")[0].Conn.Carrier()] = true
+		}
+		asked := r.connect() // like a gRPC client, it has a channel before it shows that it consumes
+		asked.request(protocol.CodeGetMaxOffset, "query", "bname", "a")
+		accept(r.expect(a1, "query")...)
+		for _, c := range []*testClient{r.consumer(), r.connect(), asked} {
+			c.pull()
+			require.NotContains(r, producers, r.expect(a1, "pull")[0].Conn.Carrier())
+		}
+		require.Zero(r, r.proxy.forwarder.Stats.Repeated.Load())
+		require.Equal(r, len(producers)+3, r.brokers[a1].Channels())
+	})
+}
+
+func TestAProducerThatBeginsToConsumeKeepsItsChannel(t *testing.T) {
+	withBrokers(t, true, func(r *rig) {
+		c := r.producer()
+		c.send("send")
+		sent := r.expect(a1, "send")
+		channel := sent[0].Conn
+		accept(sent...)
+		c.pull()
+		require.Same(r, channel, r.expect(a1, "pull")[0].Conn)
+	})
 }
 
 func TestRefusedTrunkIsRequestedAgainAfterAMinute(t *testing.T) {
@@ -91,7 +122,7 @@ func TestProxyReportsRejoiningUntilTheLastConsumerIsBack(t *testing.T) {
 		require.Zero(r, r.brokers[a1].rejoining.Load(), "new consumers do not count")
 		r.elect(a2, 2)
 		for range 2 {
-			require.EqualValues(r, r.proxy.cfg.trunks(), r.brokers[a2].rejoining.Load())
+			require.EqualValues(r, 2*r.proxy.cfg.trunkPairs(), r.brokers[a2].rejoining.Load())
 			accept(r.arrived(a2)...)
 		}
 		require.Zero(r, r.brokers[a2].rejoining.Load())

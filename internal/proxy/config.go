@@ -59,13 +59,13 @@ func DefaultConfig() Config {
 	}
 }
 
-// trunks is the number of connections to each broker that carry channels. Fewer make larger batches, but each is read by one goroutine.
-func (c Config) trunks() int {
-	const coresPerTrunk, trunksMax = 2, 4
+// trunkPairs counts the pairs of trunks to each broker. Fewer make larger batches, but each trunk is read by one goroutine.
+func (c Config) trunkPairs() int {
+	const coresPerPair, pairsMax = 2, 4
 	if !c.Channels {
 		return 0
 	}
-	return min(max(runtime.GOMAXPROCS(0)/coresPerTrunk, 1), trunksMax)
+	return min(max(runtime.GOMAXPROCS(0)/coresPerPair, 1), pairsMax)
 }
 
 // Validate reports settings that cannot work.

@@ -112,7 +112,7 @@ func newServer(cfg Config, listeners map[string]net.Listener, logger *slog.Logge
 	if s.hosts = callers.Hosts; cfg.TLS.VerifiesClients() {
 		callers.Hosts = nil
 	}
-	s.forwarder = forward.New(forward.Config{Hold: cfg.Hold, BytesMax: cfg.HeldBytesMax, Callers: callers, Trunks: cfg.trunks(), Shed: cfg.Shed}, s.watcher, s.client, logger)
+	s.forwarder = forward.New(forward.Config{Hold: cfg.Hold, BytesMax: cfg.HeldBytesMax, Callers: callers, TrunkPairs: cfg.trunkPairs(), Shed: cfg.Shed}, s.watcher, s.client, logger)
 	for group, l := range listeners {
 		if _, s.ports[group], err = net.SplitHostPort(l.Addr().String()); err != nil {
 			return nil, fmt.Errorf("proxy listener: %w", err)

@@ -4,8 +4,6 @@ import (
 	"container/list"
 	"sync"
 	"time"
-
-	"github.com/quorate/quorate/internal/remoting"
 )
 
 const (
@@ -127,33 +125,33 @@ func (d *dialQueue) wake() {
 func (d *dialQueue) admit() {
 	for {
 		d.mu.Lock()
-		c, trunk := d.next(time.Now())
+		c, pair := d.next(time.Now())
 		d.admitting = c != nil
 		d.mu.Unlock()
 		if c == nil {
 			return
 		}
-		c.start(trunk)
+		c.start(pair)
 	}
 }
 
-// next gives a place to the connection whose turn has come, or returns nil. It also returns the trunk to use, or nil for a socket.
+// next gives a place to the connection whose turn has come, or returns nil. It also returns the trunks to use, or none for a socket.
 // A quarter of the places is reserved for links without a send. While the address is unreachable, one dial stands for all.
-func (d *dialQueue) next(now time.Time) (*connection, *remoting.Trunk) {
+func (d *dialQueue) next(now time.Time) (*connection, trunkPair) {
 	if d.senders.Len()+d.others.Len() == 0 || d.closed || d.pausing(now) {
-		return nil, nil
+		return nil, trunkPair{}
 	}
 	limit, channels := dialsMax, d.usesChannels(now)
 	switch {
 	case channels && !d.trunksOpen():
-		return nil, nil
+		return nil, trunkPair{}
 	case channels:
 		limit = channelsMax
 	case !d.failing.IsZero():
 		limit = 1
 	}
 	if d.places >= limit {
-		return nil, nil
+		return nil, trunkPair{}
 	}
 	q := &d.others
 	if d.senders.Len() > 0 && (d.others.Len() == 0 || d.senderPlaces < limit-limit/4) {
@@ -163,9 +161,9 @@ func (d *dialQueue) next(now time.Time) (*connection, *remoting.Trunk) {
 	c.ticket.element, c.ticket.placed = nil, true
 	d.countPlace(&c.ticket, 1)
 	if !channels {
-		return c, nil
+		return c, trunkPair{}
 	}
-	return c, d.open[c.link.session.number%uint64(len(d.open))]
+	return c, d.pairOf(c.link.session)
 }
 
 // pausing reports whether the next dial has to wait, and then schedules it.

@@ -108,15 +108,15 @@ func (l *link) connect(now time.Time) {
 	}
 }
 
-// start connects once the connection is admitted: on trunk, or with a socket of its own if that is nil.
-func (c *connection) start(trunk *remoting.Trunk) {
+// start connects once the connection is admitted: on one of the trunks, or with a socket of its own if they are nil.
+func (c *connection) start(pair trunkPair) {
 	l := c.link
 	l.mu.Lock()
 	defer l.unlock()
 	switch {
 	case l.conn != c:
-	case trunk != nil:
-		c.openChannel(trunk)
+	case pair[l.trunk] != nil:
+		c.openChannel(pair[l.trunk])
 	default:
 		c.dial()
 	}
@@ -247,6 +247,7 @@ func (c *connection) use(s *remoting.Stream) {
 	// A new client on a trunk needs no probe of its own. Its sends would pile up behind one, which an overloaded proxy cannot afford.
 	l.pipelining = c.trunk != nil && l.lost.IsZero() && c.dials.storesSince(l.route().Changed)
 	if h := l.session.registration(); h != nil {
+		l.pinned = true
 		l.replay(h, now)
 		l.limitPlace(now)
 	} else {

@@ -42,8 +42,8 @@ type Config struct {
 	Hold time.Duration
 	// BytesMax bounds unfinished requests and remembered heartbeats.
 	BytesMax int64
-	// Trunks is the number of connections to each broker that carry the sessions as channels. With 0, each session has its own.
-	Trunks int
+	// TrunkPairs counts the pairs of connections to each broker that carry the sessions as channels. With 0, each session has its own.
+	TrunkPairs int
 	// Shed counts the sends that are refused because they would miss their deadline.
 	Shed *overload.Counter
 }

@@ -41,6 +41,9 @@ type link struct {
 	closed        bool
 	aborted       bool // closed because the proxy stops
 
+	trunk  int  // its index in a trunkPair
+	pinned bool // trunk no longer changes
+
 	addr     string
 	conn     *connection // nil between attempts to connect
 	retired  *connection // to the previous master
@@ -109,6 +112,7 @@ func (l *link) unlock() {
 func (l *link) submit(r *request) {
 	now := time.Now()
 	l.mu.Lock()
+	l.pin(r)
 	q := l.laneOf(r)
 	r.element = q.PushBack(r)
 	l.countWaiting(r, 1)

@@ -6,11 +6,18 @@ import (
 	"slices"
 	"time"
 
+	requests "github.com/quorate/quorate/internal/protocol/request"
 	"github.com/quorate/quorate/internal/remoting"
 )
 
 // refusalTime is how long links get connections of their own after a broker has refused a trunk.
 const refusalTime = time.Minute
+
+// trunkPair has a trunk for consumers and one for all other links. A broker reads a trunk in order, so on a shared one each pull and
+// acknowledgement would wait behind the sends in the socket's buffers.
+type trunkPair [2]*remoting.Trunk
+
+const producersTrunk, consumersTrunk = 0, 1
 
 // trunks are the connections to a broker that carry links as channels. The dialQueue's mutex guards them.
 type trunks struct {
@@ -18,7 +25,7 @@ type trunks struct {
 	cancel context.CancelFunc
 	closed bool
 
-	open         []*remoting.Trunk // Config.Trunks entries, each nil or closed until its dial succeeds
+	open         []*remoting.Trunk // Config.TrunkPairs pairs in a row; a trunk is nil or closed until its dial succeeds
 	dialing      bool
 	refusedUntil time.Time
 	reported     bool // the trunks have said that consumers are rejoining
@@ -30,6 +37,29 @@ type trunks struct {
 
 func (d *dialQueue) usesChannels(now time.Time) bool {
 	return len(d.open) > 0 && !now.Before(d.refusedUntil)
+}
+
+// pairOf returns the trunks of a session.
+func (d *dialQueue) pairOf(s *Session) trunkPair {
+	first := s.number % uint64(d.forwarder.cfg.TrunkPairs) * uint64(len(trunkPair{}))
+	return trunkPair(d.open[first:])
+}
+
+// pin chooses the link's trunk for good, once a request shows whether the client consumes. Until then the broker has no state of the
+// link, so its channel can be replaced. A later change could let a repeated send overtake the first attempt.
+func (l *link) pin(r *request) {
+	if l.pinned || r.kind != requests.Send && r.kind != requests.Pull && l.session.registration() == nil {
+		return
+	}
+	l.pinned = true
+	if len(l.inFlight) > 0 || r.kind != requests.Pull && !l.session.consumes() {
+		return
+	}
+	if l.trunk = consumersTrunk; l.connected() && l.conn.trunk != nil {
+		lost := l.lost
+		l.disconnect(nil)
+		l.lost = lost // this is no failure, after which member lists would be withheld
+	}
 }
 
 // trunksOpen reports whether all trunks are open, and otherwise dials the first one that is not.
@@ -122,7 +152,7 @@ func (f *Forwarder) dialQueue(addr string) *dialQueue {
 	defer f.mu.Unlock()
 	if f.dialQueues[addr] == nil {
 		d := &dialQueue{forwarder: f, addr: addr}
-		d.open = make([]*remoting.Trunk, f.cfg.Trunks)
+		d.open = make([]*remoting.Trunk, f.cfg.TrunkPairs*len(trunkPair{}))
 		d.ctx, d.cancel = context.WithCancel(context.Background())
 		f.dialQueues[addr] = d
 	}
