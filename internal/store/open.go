@@ -335,7 +335,7 @@ func (r *recovery) queueEnds() (known map[consumequeue.Key]consumequeue.Known, t
 	}
 	known = make(map[consumequeue.Key]consumequeue.Known, len(ends))
 	for _, e := range ends {
-		known[consumequeue.Key{Topic: e.Topic, ID: e.ID}] = consumequeue.Known{First: e.First, Min: e.Min, End: e.End}
+		known[consumequeue.Key{Topic: e.Topic, ID: e.ID}] = consumequeue.Known{First: e.First, Min: e.Min, End: e.End, Oldest: e.Oldest, Last: e.Last}
 	}
 	return known, trimmed, !r.aborted && dispatched == r.saved.Dispatched
 }

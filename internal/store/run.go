@@ -326,12 +326,17 @@ func (s *Store) postponedEnds() <-chan time.Time {
 	return time.After(s.endsPause())
 }
 
-// queueEnds collects how long the queues are.
+// queueEnds collects how long the queues are. After damage it leaves out their positions in the CommitLog, so that the next start
+// reads every queue: the operator may have followed rebuildAdvice by then.
 func (s *Store) queueEnds() []checkpoint.QueueEnd {
 	ends := make([]checkpoint.QueueEnd, 0, s.queues.Len())
+	damaged := s.readFailure.Load() != nil || len(s.damage.Entries()) > 0
 	s.queues.Each(func(q *consumequeue.Queue) {
 		if k := q.Known(); k.End > 0 {
-			ends = append(ends, checkpoint.QueueEnd{Topic: q.Topic(), ID: q.ID(), First: k.First, Min: k.Min, End: k.End})
+			if damaged {
+				k.Oldest, k.Last = 0, 0
+			}
+			ends = append(ends, checkpoint.QueueEnd{Topic: q.Topic(), ID: q.ID(), First: k.First, Min: k.Min, End: k.End, Oldest: k.Oldest, Last: k.Last})
 		}
 	})
 	return ends

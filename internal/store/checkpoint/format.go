@@ -132,7 +132,12 @@ type QueueEnd struct {
 	Topic           string
 	ID              int32
 	First, Min, End int64
+	// Oldest is the CommitLog offset of the record at Min, and Last the end of the last record. Either is 0 if it is not known.
+	Oldest, Last int64
 }
+
+// positionsBytes is the size of a queue's Oldest and Last. They follow all queues, and are left out if no queue has them.
+const positionsBytes = 16
 
 // ErrDamaged is what DecodeEnds returns for bytes that are not whole.
 var ErrDamaged = errors.New("checkpoint: corrupt queue-ends file")
@@ -142,7 +147,7 @@ var ErrDamaged = errors.New("checkpoint: corrupt queue-ends file")
 func EncodeEnds(dispatched, logBegin int64, ends []QueueEnd) []byte {
 	size := 32
 	for _, e := range ends {
-		size += 30 + len(e.Topic)
+		size += 30 + len(e.Topic) + positionsBytes
 	}
 	b := binary.BigEndian.AppendUint32(make([]byte, 0, size), endsMagic)
 	b = binary.BigEndian.AppendUint32(b, 2)
@@ -156,6 +161,12 @@ func EncodeEnds(dispatched, logBegin int64, ends []QueueEnd) []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(e.First))
 		b = binary.BigEndian.AppendUint64(b, uint64(e.Min))
 		b = binary.BigEndian.AppendUint64(b, uint64(e.End))
+	}
+	if slices.ContainsFunc(ends, func(e QueueEnd) bool { return e.Last != 0 }) {
+		for _, e := range ends {
+			b = binary.BigEndian.AppendUint64(b, uint64(e.Oldest))
+			b = binary.BigEndian.AppendUint64(b, uint64(e.Last))
+		}
 	}
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
@@ -194,6 +205,12 @@ func DecodeEnds(b []byte) (dispatched, logBegin int64, ends []QueueEnd, err erro
 			End:   int64(binary.BigEndian.Uint64(b[n+20:])),
 		})
 		b = b[n+28:]
+	}
+	if len(b) == len(ends)*positionsBytes {
+		for i := range ends {
+			ends[i].Oldest, ends[i].Last = int64(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:]))
+			b = b[positionsBytes:]
+		}
 	}
 	return dispatched, logBegin, ends, nil
 }

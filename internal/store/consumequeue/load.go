@@ -37,7 +37,11 @@ type Bounds struct {
 }
 
 // Known is what a queue was like: the first offset in its files, the first whose record the log had, and its end.
-type Known struct{ First, Min, End int64 }
+type Known struct {
+	First, Min, End int64
+	// Oldest is the CommitLog offset of the record at Min, and Last the end of the last record. Either is 0 if it is not known.
+	Oldest, Last int64
+}
 
 // TrustAll is the Trusted of a store that was closed cleanly.
 const TrustAll int64 = math.MaxInt64
@@ -68,7 +72,7 @@ func Open(cfg Config, bounds Bounds, logger *slog.Logger) (*Table, []Damage, err
 		return nil, nil, err
 	}
 	l := &loader{t: t, bounds: bounds}
-	if err := l.run(keys); err != nil {
+	if err := l.loadAll(keys); err != nil {
 		return nil, nil, errors.Join(err, t.Close())
 	}
 	damaged := make(map[Key]bool, len(l.damage))
@@ -149,6 +153,7 @@ const coldLoaders = 16
 // run loads the queues in parallel: with 100,000 of them the start is bound by system calls, or by the latency of the disk.
 func (l *loader) run(keys []Key) error {
 	var wg sync.WaitGroup
+	l.next = 0
 	for range min(len(keys), max(2*runtime.GOMAXPROCS(0), min(coldLoaders, l.t.cfg.OpenFilesMax))) {
 		wg.Go(func() {
 			var scratch block
@@ -235,7 +240,7 @@ func (l *loader) load(k Key, scratch *block) error {
 // unchanged takes a queue of one file as it was known, after a look at its last units and the place behind: most queues of a
 // store with very many are like that.
 func (l *loader) unchanged(q *Queue, known Known, scratch *block) bool {
-	if known.First%l.t.units != 0 || known.End <= known.First || known.End > known.First+l.t.units || l.bounds.Trimmed != l.bounds.LogMin {
+	if !l.inOneFile(known) {
 		return false
 	}
 	f, err := l.t.cfg.FS.Open(l.t.files.name(fileKey{q, known.First * UnitSize}))
@@ -259,12 +264,16 @@ func (l *loader) unchanged(q *Queue, known Known, scratch *block) bool {
 	if !l.mayEndWith(previous, last) || to > known.End && decodeUnit(b[len(b)-UnitSize:]).Valid() {
 		return false
 	}
-	q.first, q.min, q.end = known.First, low, known.End
-	q.written, q.tailBegin, q.maxPhysical = q.end, q.end, last.End()
+	q.adopt(Known{First: known.First, Min: low, End: known.End, Last: last.End()})
 	if from <= low && low < known.End {
 		q.noteOldest(low, decodeUnit(b[(low-from)*UnitSize:]), unverified)
 	}
 	return true
+}
+
+// inOneFile reports whether known has the present bounds of a queue with a single file.
+func (l *loader) inOneFile(known Known) bool {
+	return known.First%l.t.units == 0 && known.End > known.First && known.End <= known.First+l.t.units && l.bounds.Trimmed == l.bounds.LogMin
 }
 
 // lostHead says that files are missing where a queue began: it began earlier, with records that the log still has.

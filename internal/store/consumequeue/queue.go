@@ -59,7 +59,11 @@ func (q *Queue) Bounds() (minOffset, maxOffset int64) {
 func (q *Queue) Known() Known {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return Known{First: q.first, Min: q.min, End: q.end}
+	k := Known{First: q.first, Min: q.min, End: q.end, Last: q.maxPhysical}
+	if b := q.boundary; b.offset == q.min && b.changes == q.changes {
+		k.Oldest = b.physical
+	}
+	return k
 }
 
 // Exists reports whether the queue ever held a unit; one that is only waited for does not exist.
