@@ -13,28 +13,29 @@ import (
 // their acknowledgements. Producers that all wait for them would be slowed to one send per wait, so the writer checks whether
 // its waits pay off, and stops when they do not.
 const (
-	// A batch of this size shares its cost well enough without a wait.
-	gatherRecordsMax = 16
-	gatherBytesMax   = 64 << 10
+	// A batch of this size shares its cost well enough without a wait. A producer's batch is one append, because it has one request and one response.
+	gatherAppendsMax = 16
+	gatherBytesMax   = 256 << 10
 	// gatherCreditMax is how many useless waits in a row end a long series of useful ones.
 	gatherCreditMax = 8
 	// gatherRest times the wait passes from the end of a series to the next trial. Useless trials then take about 1% of the time.
 	gatherRest = 125
 )
 
-// batchSize is an amount of appended data. A replica's raw appends count no records.
+// batchSize is an amount of appended data. A replica's raw appends count only as bytes.
 type batchSize struct {
-	records uint64
+	appends uint64
 	bytes   int64
 }
 
-func (b batchSize) large() bool { return b.records >= gatherRecordsMax || b.bytes >= gatherBytesMax }
+func (b batchSize) large() bool { return b.appends >= gatherAppendsMax || b.bytes >= gatherBytesMax }
 
 // gatherer decides whether the writer waits before a flush. Only noteAppend may be called by other goroutines.
 type gatherer struct {
 	origin   time.Time
 	credit   int           // the writer waits while it is above 0
 	restEnd  time.Duration // no trial starts before it
+	appends  atomic.Uint64 // since the log was opened
 	lateFrom atomic.Int64  // the middle of the current wait; 0 outside a wait
 	late     atomic.Bool   // an append has come since then
 }
@@ -43,6 +44,7 @@ func (g *gatherer) now() time.Duration { return time.Since(g.origin) }
 
 // noteAppend is called for each append of records.
 func (g *gatherer) noteAppend() {
+	g.appends.Add(1)
 	if from := g.lateFrom.Load(); from != 0 && int64(g.now()) >= from {
 		g.late.Store(true)
 	}

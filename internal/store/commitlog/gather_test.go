@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/base/vfs"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/store/commitlog"
 )
 
@@ -52,6 +54,19 @@ func TestIndependentSendsShareFlushes(t *testing.T) {
 	without, with := underLoad(t, 0, load), underLoad(t, 2*time.Millisecond, load)
 	require.Equal(t, without.Records, with.Records)
 	require.Less(t, with.Flushes, without.Flushes/2)
+}
+
+func TestIndependentBatchesShareFlushes(t *testing.T) {
+	load := func(_ func() commitlog.Appended, l *started) {
+		var q commitlog.QueueCounter
+		sendAt(2000, func() commitlog.Appended {
+			at, _, err := l.AppendBatch(slices.Repeat([]message.Message{msg("T", nil)}, 16), nil, &q, nil)
+			require.NoError(t, err)
+			l.Kick(false)
+			return at
+		})
+	}
+	require.Less(t, underLoad(t, 2*time.Millisecond, load).Flushes, underLoad(t, 0, load).Flushes/2)
 }
 
 func TestSynchronousProducersKeepTheirRate(t *testing.T) {
