@@ -17,8 +17,8 @@ const (
 	pullsPerStep, stepsMax = 4, 4
 	// promptGap between a response and the next pull proves that pullInterval is shorter. Most gaps on a busy machine are longer.
 	promptGap = 5 * time.Millisecond
-	// proofLife is how long that proof holds, because pullInterval can change at run time.
-	proofLife = time.Second
+	// proofLife is how long that proof holds, for all queues of the consumer, because pullInterval can change at run time.
+	proofLife = 3 * time.Second
 	// pauseGap is the wait of a consumer that has reached a threshold of its cache. A read that takes as long would delay other requests.
 	pauseGap = 50 * time.Millisecond
 )
@@ -27,19 +27,25 @@ const (
 type widths struct {
 	pruned atomic.Pointer[time.Time] // written under mu, at least once per proofLife while any consumer is behind
 
-	mu    sync.Mutex
-	paces map[reader]pace
+	mu     sync.Mutex
+	paces  map[reader]pace
+	proofs map[member]time.Time // the last prompt pull
+}
+
+type member struct {
+	conn  uint64
+	group string
 }
 
 type reader struct {
-	conn         uint64
-	group, topic string
-	queue        int32
+	member
+	topic string
+	queue int32
 }
 
 type pace struct {
-	responded, prompt time.Time
-	eagerPulls        int
+	responded  time.Time
+	eagerPulls int
 }
 
 // next returns how many messages a pull gets that arrives at now, or 0 for as many as it asks for.
@@ -55,9 +61,9 @@ func (w *widths) next(r reader, now time.Time) int {
 	}
 	gap := now.Sub(p.responded)
 	if gap < promptGap {
-		p.prompt = now
+		w.proofs[r.member] = now
 	}
-	if gap >= pauseGap || now.Sub(p.prompt) > proofLife {
+	if gap >= pauseGap || now.Sub(w.proofs[r.member]) > proofLife {
 		p.eagerPulls /= 2
 	} else {
 		p.eagerPulls = min(p.eagerPulls+1, pullsPerStep*stepsMax)
@@ -77,9 +83,10 @@ func (w *widths) responded(r reader, received time.Time) {
 	if pruned := w.pruned.Load(); pruned == nil || now.Sub(*pruned) > proofLife {
 		w.pruned.Store(new(now))
 		maps.DeleteFunc(w.paces, func(_ reader, p pace) bool { return now.Sub(p.responded) > proofLife })
+		maps.DeleteFunc(w.proofs, func(_ member, at time.Time) bool { return now.Sub(at) > proofLife })
 	}
 	if w.paces == nil {
-		w.paces = map[reader]pace{}
+		w.paces, w.proofs = map[reader]pace{}, map[member]time.Time{}
 	}
 	p := w.paces[r]
 	if p.responded = now; now.Sub(received) >= pauseGap {
@@ -94,7 +101,7 @@ func (o *op) mayWiden() bool {
 }
 
 func (o *op) reader() reader {
-	return reader{o.x.Conn.ID(), o.group.Name, o.topic.Name, o.view.QueueID}
+	return reader{member{o.x.Conn.ID(), o.group.Name}, o.topic.Name, o.view.QueueID}
 }
 
 func (o *op) widen() {

@@ -17,7 +17,7 @@ import (
 )
 
 func TestOnlyAnUnlimitedJavaPushConsumerGetsLargerResponses(t *testing.T) {
-	const pulls, lite = 28, 16
+	const lite = 16
 	always := func(d time.Duration) func(int) time.Duration { return func(int) time.Duration { return d } }
 	after := func(first int, d time.Duration) func(int) time.Duration {
 		return func(pull int) time.Duration { return d * time.Duration(min(pull/first, 1)) }
@@ -29,6 +29,7 @@ func TestOnlyAnUnlimitedJavaPushConsumerGetsLargerResponses(t *testing.T) {
 		gap         func(pull int) time.Duration
 		key         string // is written with its default value
 		onDisk      bool
+		pulls       int
 	}
 	widening := []int{32, 64, 128, 256, 512}
 	for name, c := range map[string]struct {
@@ -39,7 +40,7 @@ func TestOnlyAnUnlimitedJavaPushConsumerGetsLargerResponses(t *testing.T) {
 		"on disk":            {func(c *consumer) { c.onDisk = true }, []int{8, 64, 128, 256, 512}},
 		"busy machine":       {func(c *consumer) { c.gap = after(3, 30*time.Millisecond) }, widening},
 		"pause":              {func(c *consumer) { c.gap = after(18, 50*time.Millisecond) }, append(widening, 128, 64, 32)},
-		"later pullInterval": {func(c *consumer) { c.gap = after(2, 49*time.Millisecond) }, append(widening, 128, 64, 32)},
+		"later pullInterval": {func(c *consumer) { c.gap, c.pulls = after(2, 49*time.Millisecond), 70 }, append(widening, 128, 64, 32)},
 		"pullInterval":       {func(c *consumer) { c.gap = always(5 * time.Millisecond) }, []int{32}},
 		"cache threshold": {func(c *consumer) {
 			c.gap = func(i int) time.Duration { return time.Duration(i%2) * 50 * time.Millisecond }
@@ -54,7 +55,7 @@ func TestOnlyAnUnlimitedJavaPushConsumerGetsLargerResponses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				with := consumer{language: protocol.Java, consumeType: protocol.ConsumePassively, request: from(0, flags(suspend)), gap: always(0)}
+				with := consumer{language: protocol.Java, consumeType: protocol.ConsumePassively, request: from(0, flags(suspend)), gap: always(0), pulls: 28}
 				c.change(&with)
 				r := start(t, rig.Options{Store: func(s *store.Config) {
 					values, err := conf.Parse("broker.conf", []byte(with.key))
@@ -65,7 +66,7 @@ func TestOnlyAnUnlimitedJavaPushConsumerGetsLargerResponses(t *testing.T) {
 						s.Read.MemoryRatio = 0
 					}
 				}})
-				fill(t, r, slices.Repeat([]string{""}, min(pulls*slices.Max(c.want)+1, 9000))...)
+				fill(t, r, slices.Repeat([]string{""}, min(with.pulls*slices.Max(c.want)+1, (with.pulls-10)*512))...)
 				heartbeat, err := fastjson.Marshal(protocol.HeartbeatData{ClientID: "c", ConsumerDataSet: []protocol.ConsumerData{{
 					GroupName: "g", ConsumeType: with.consumeType, MessageModel: protocol.Clustering,
 					SubscriptionDataSet: []protocol.SubscriptionData{{Topic: "T", SubString: "*", ExpressionType: protocol.ExpressionTag}},
@@ -74,7 +75,7 @@ func TestOnlyAnUnlimitedJavaPushConsumerGetsLargerResponses(t *testing.T) {
 				require.Zero(t, r.Invoke(t, &protocol.HeartbeatRequest{}, heartbeat).Code)
 
 				var sizes []int
-				for pull := range pulls {
+				for pull := range with.pulls {
 					time.Sleep(with.gap(pull))
 					cmd := protocol.NewRequest(with.request, nil)
 					cmd.Language = with.language
