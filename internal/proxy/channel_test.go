@@ -1,8 +1,11 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
+	"maps"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -62,6 +65,24 @@ func TestAProducerThatBeginsToConsumeKeepsItsChannel(t *testing.T) {
 		accept(sent...)
 		c.pull()
 		require.Same(r, channel, r.expect(a1, "pull")[0].Conn)
+	})
+}
+
+func TestLargeResponsesThatWaitForTheirClientStayIntact(t *testing.T) {
+	const frames, size = 16, 1 << 20
+	withBrokers(t, true, func(r *rig) {
+		c := r.producer()
+		ids := map[int32][]byte{}
+		for i := range frames {
+			ids[c.pull()] = bytes.Repeat([]byte{byte(i)}, size)
+		}
+		pulls := r.arrived(a1)
+		for i, id := range slices.Sorted(maps.Keys(ids)) {
+			pulls[i].Respond(&remoting.Reply{Parts: [][]byte{ids[id]}})
+		}
+		for id, body := range ids {
+			require.True(r, bytes.Equal(body, c.result(id, protocol.Success).Body))
+		}
 	})
 }
 

@@ -169,6 +169,9 @@ func (c *call) finish(r forward.Result) {
 		return
 	}
 	reply := replyOf(r.Response)
+	if r.OwnsBody {
+		reply.Body, reply.Parts = nil, [][]byte{reply.Body}
+	}
 	if c.half != "" {
 		p.server.transactions.addHalf(r.Response, c.half)
 	}

@@ -26,8 +26,8 @@ var readBuffers = sync.Pool{New: func() any { return new(readBuffer) }}
 // inbound turns what a connection reads into frames. Used by the reader goroutine only.
 //
 // A TCP connection is waited for without a buffer: the read is tried when the socket is readable, into a pooled
-// buffer that goes back before waiting again. A frame larger than the buffer grows it by doubling as bytes arrive, never
-// by what the frame claims.
+// buffer that goes back before waiting again. A frame larger than the buffer grows it by doubling as bytes arrive. Only a
+// proxy allocates what a frame claims, because it has requested that frame from a broker.
 type inbound struct {
 	c      *Conn
 	src    io.Reader       // read from when raw is nil
@@ -169,6 +169,9 @@ func (in *inbound) room() error {
 		return nil
 	}
 	size := min(2*len(in.buf), max(in.frame, len(in.buf)+1))
+	if in.relayed() {
+		size = max(size, in.frame)
+	}
 	if !in.held.set(int64(size)) {
 		return in.held.budget.exceeded()
 	}
@@ -179,6 +182,9 @@ func (in *inbound) room() error {
 	in.buf = grown
 	return nil
 }
+
+// relayed reports whether the frames come to a proxy on a channel. Their size is believed, and each large one gets a buffer of its own.
+func (in *inbound) relayed() bool { return in.c.channel.of != nil && !in.c.end.server }
 
 // compact moves the incomplete frame to the front, and a grown buffer away once it is no longer needed.
 func (in *inbound) compact() {

@@ -35,6 +35,9 @@ func (s *Stream) Queue(cmd *protocol.Command) error { return s.conn.queue(cmd, c
 // Flush writes the queued frames without blocking.
 func (s *Stream) Flush() { s.conn.flushOwed() }
 
+// GivesBody reports whether the receiver may keep the body of the frame that it is being passed. Only Receive may call it.
+func (s *Stream) GivesBody() bool { return s.conn.in.large && s.conn.in.relayed() }
+
 // Close drops the frames that have not been written, and ends the stream. It does not wait.
 func (s *Stream) Close(cause error) { s.conn.Close(cause) }
 

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -294,12 +295,17 @@ func (c *Conn) queue(cmd *protocol.Command, opaque, flag int32, later bool) erro
 	}
 	b := o.batch()
 	start := len(b.buf)
-	b.buf = protocol.AppendFrame(b.buf, &own)
-	size := len(b.buf) - start
+	b.buf = protocol.AppendFrameHead(b.buf, &own, len(own.Body))
+	size := len(b.buf) - start + len(own.Body)
 	if size > protocol.FrameBytesMax {
 		b.buf = b.buf[:start]
 		o.mu.Unlock()
 		return fmt.Errorf("request %d: %w: %d bytes exceed the limit of %d", cmd.Code, protocol.ErrFrame, size, protocol.FrameBytesMax)
+	}
+	if len(own.Body) > outCopyBytesMax && start+size > outBufferBytesKept { // growing the buffer would copy a backlog again and again
+		b.parts = append(b.parts, outPart{len(b.buf), bytes.Clone(own.Body)})
+	} else {
+		b.buf = append(b.buf, own.Body...)
 	}
 	b.bytes += int64(size)
 	o.queued += int64(size)

@@ -279,7 +279,7 @@ func (c *connection) Receive(cmd *protocol.Command) {
 	c.leave()     // after answered, so that settledAt has no gap
 	l.mu.Unlock() // BatchEnd does the rest
 	if done {
-		r.done(Result{Response: cmd, Batch: &c.batch})
+		r.done(Result{Response: cmd, OwnsBody: c.stream.GivesBody(), Batch: &c.batch})
 		r.recycle()
 	}
 }

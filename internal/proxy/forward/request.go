@@ -15,8 +15,9 @@ import (
 
 // Result is how a request ended: with a broker's response or with an error.
 type Result struct {
-	// Response is valid during the callback only.
+	// Response is valid during the callback only, except for its body if OwnsBody is set.
 	Response *protocol.Command
+	OwnsBody bool
 	Err      error
 	// Batch, if not nil, is flushed after the responses that arrived together.
 	Batch *remoting.Batch
