@@ -20,6 +20,7 @@ type hosts struct {
 	build
 	dir    string
 	ips    []string
+	secure bool
 	pids   map[string][]int // by role
 	onHost map[string][]int // the same processes by address
 }
@@ -34,6 +35,7 @@ func newHosts(parent string, b build, subnet string) *hosts {
 // generateHosts writes the files for the addresses subnet+"1" to subnet+"3". flags are further ones of the command.
 func generateHosts(ctx context.Context, parent string, b build, subnet string, flags ...string) (*hosts, error) {
 	h := newHosts(parent, b, subnet)
+	h.secure = slices.Contains(flags, "--secure")
 	generate := exec.CommandContext(ctx, b.binary, "config", "generate", "--hosts", strings.Join(h.ips, ","),
 		"--dir", h.dir, "--data-dir", h.dir+"-data", "--cluster", b.name)
 	generate.Args = append(generate.Args, flags...)
@@ -104,6 +106,9 @@ func (h *hosts) hostFile(name string) string { return filepath.Join(h.dir, h.ips
 
 // connection returns the flags of the administrator's commands.
 func (h *hosts) connection() []string {
+	if !h.secure {
+		return []string{"-n", h.addrs("9876")}
+	}
 	return []string{"-n", h.addrs("9876"), "--credentials", h.adminFile("admin.yml"), "--tls-config", h.adminFile("tls.properties")}
 }
 

@@ -65,7 +65,7 @@ type matrixRun struct {
 
 	features, interfaces []string
 	sizes                []int
-	rate                 int
+	rate, clients        int
 	topics               int // created so far
 }
 
@@ -76,6 +76,7 @@ func matrixPart(ctx context.Context, args []string) error {
 	interfaces := f.String("interfaces", "direct,proxy,grpc", "interfaces to measure")
 	sizes := f.String("sizes", "1024", "sizes of the bodies, in bytes")
 	f.IntVar(&r.rate, "rate", 1000, "messages a second; large ones are limited to 8 MiB a second")
+	f.IntVar(&r.clients, "clients", 1, "clients of a cell, of which up to 8 consume; 1 means one producer and one consumer")
 	f.DurationVar(&r.length, "d", officialPassMin, "length of a pass")
 	f.DurationVar(&r.warmLimit, "warm", time.Minute, "longest warm-up of the JVMs, for each interface")
 	f.BoolVar(&r.peers, "peers", true, "compare with RocketMQ")
@@ -126,8 +127,8 @@ func (r *matrixRun) choose(features, interfaces, sizes string) error {
 		}
 		r.sizes = append(r.sizes, size)
 	}
-	if r.rate < 1 || r.length < time.Second {
-		return errors.New("-rate must be at least 1, and -d at least 1s")
+	if r.rate < 1 || r.clients < 1 || r.length < time.Second {
+		return errors.New("-rate and -clients must be at least 1, and -d at least 1s")
 	}
 	return nil
 }
@@ -186,7 +187,7 @@ func (r *matrixRun) measureRow(ctx context.Context, systems []matrixSystem, f fe
 
 // measureCell returns a pass, and the disks' flushes for each of its messages. A shorter pass before it lets the clients settle.
 func (r *matrixRun) measureCell(ctx context.Context, d *deployment, f feature, size int) (s sample, flushes float64, err error) {
-	if err := r.createFor(ctx, d, f, size); err != nil {
+	if err := r.createFor(ctx, d, f, size, r.clients); err != nil {
 		return s, 0, err
 	}
 	defer func() { err = errors.Join(err, stopClients(d)) }()
@@ -211,7 +212,7 @@ func (r *matrixRun) measureCell(ctx context.Context, d *deployment, f feature, s
 
 func (r *matrixRun) warm(ctx context.Context, d *deployment, via string) error {
 	plain := matrixFeatures()[0]
-	if err := r.createFor(ctx, d, plain, bodyBytes); err != nil {
+	if err := r.createFor(ctx, d, plain, bodyBytes, 1); err != nil {
 		return err
 	}
 	if err := r.warmOfficial(d, r.rate); err != nil {
@@ -226,9 +227,9 @@ func stopClients(d *deployment) error {
 }
 
 // createFor gives d a new topic, and a consumer group of the same name.
-func (r *matrixRun) createFor(ctx context.Context, d *deployment, f feature, size int) error {
+func (r *matrixRun) createFor(ctx context.Context, d *deployment, f feature, size, clients int) error {
 	r.topics++
-	d.topic = fmt.Sprintf("%s_%s_%d_%d", officialTopic, f.name, size, r.topics)
+	d.topic = fmt.Sprintf("%s_%s_%d_%d_%d", officialTopic, f.name, size, clients, r.topics)
 	group := append([]string{"group", "create", d.topic}, f.groupFlags...)
 	if f.name == "lite" {
 		group = append(group, "--lite", d.topic)

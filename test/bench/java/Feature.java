@@ -1,18 +1,22 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
-import java.util.ArrayDeque;
-import java.util.Deque;
+import java.util.List;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import java.util.function.Consumer;
+import java.util.stream.IntStream;
 
 /**
- * One producer and one consumer of a feature. Standard input has the lines of Load, with topics named PREFIX_FEATURE_BYTES_SUFFIX. The consumer
+ * The producers and consumers of a feature. Standard input has the lines of Load, with topics named PREFIX_FEATURE_BYTES_CLIENTS_SUFFIX. With
+ * one client, there is one of each. Of more clients, one for each queue consumes, and the others take turns to send. The consumer
  * group has the topic's name. The clients of a topic run until a line names another. A pass that fails prints "failed CAUSE".
  *
  * <p>For a backlog, an unthrottled pass with a length only sends. One without a length consumes those messages.
  */
-public abstract class Feature extends Load {
+public abstract class Feature<P> extends Load {
     /** The delay of timers, delay levels and retries. */
     static final int DELAY_MILLIS = 1000;
     static final int FEW_KEYS = 16, BATCH = 32;
@@ -23,8 +27,10 @@ public abstract class Feature extends Load {
     /** Counts the sends. Only the sending thread uses it. */
     int sequence;
 
-    private final Deque<AutoCloseable> clients = new ArrayDeque<>();
-    private AutoCloseable consumer;
+    final List<P> producers = new CopyOnWriteArrayList<>();
+
+    private final int producerCount, consumerCount;
+    private final List<AutoCloseable> runningProducers = new CopyOnWriteArrayList<>(), runningConsumers = new CopyOnWriteArrayList<>();
     private int backlog;
 
     Feature(String address, String topic) {
@@ -34,13 +40,16 @@ public abstract class Feature extends Load {
         name = parts[1];
         groups = 1;
         bodyBytes = Integer.parseInt(parts[2]);
+        int clients = Integer.parseInt(parts[3]);
+        consumerCount = name.equals("broadcast") || name.equals("lite") ? 1 : Math.clamp(clients / 2, 1, QUEUES);
+        producerCount = Math.max(clients - consumerCount, 1);
         window = Math.clamp((16 << 20) / bodyBytes, 16, 4096);
         stallNanos = 40_000_000_000L;
     }
 
+    /** Adds one to producers. */
     abstract AutoCloseable startProducer() throws Exception;
 
-    /** Returns null if the feature has no consumer. */
     abstract AutoCloseable startConsumer() throws Exception;
 
     interface Call {
@@ -80,12 +89,12 @@ public abstract class Feature extends Load {
             return super.run(rate, nanos);
         }
         if (nanos > 0) {
-            consumer.close();
+            stop(runningConsumers);
             groups = 0;
             return result(backlog = offer(0, nanos), nanos);
         }
         groups = 1;
-        consumer = startConsumer();
+        startConsumers();
         pass.await(1);
         int first = pass.completed();
         long began = System.nanoTime();
@@ -94,34 +103,58 @@ public abstract class Feature extends Load {
     }
 
     private void start() throws Exception {
-        consumer = startConsumer();
-        clients.push(() -> {
-            if (consumer != null) {
-                consumer.close();
-            }
-        });
-        clients.push(startProducer());
+        startConsumers();
+        forEach(producerCount, _ -> runningProducers.add(startProducer()));
+    }
+
+    private void startConsumers() throws Exception {
+        forEach(consumerCount, _ -> runningConsumers.add(startConsumer()));
     }
 
     private void stop() throws Exception {
-        while (!clients.isEmpty()) {
-            clients.pop().close();
+        stop(runningProducers);
+        stop(runningConsumers);
+    }
+
+    private static void stop(List<AutoCloseable> clients) throws Exception {
+        forEach(clients.size(), i -> clients.get(i).close());
+        clients.clear();
+    }
+
+    private interface Step {
+        void run(int i) throws Exception;
+    }
+
+    /** A client mostly waits while it starts or stops, so several do that at once. */
+    private static void forEach(int count, Step step) throws Exception {
+        try (ExecutorService threads = Executors.newFixedThreadPool(16)) {
+            List<Callable<Void>> steps = IntStream.range(0, count).<Callable<Void>>mapToObj(i -> () -> {
+                step.run(i);
+                return null;
+            }).toList();
+            for (Future<Void> result : threads.invokeAll(steps)) {
+                result.get();
+            }
         }
     }
 
+    final P producerOf(int key) {
+        return producers.get(key % producers.size());
+    }
+
     interface Factory {
-        Feature create(String address, String topic);
+        Feature<?> create(String address, String topic);
     }
 
     /** Runs passes until standard input closes, and then ends the JVM. The topic "-" only stops the clients. */
     static void serveFeatures(Factory factory) throws Exception {
-        Feature current = null;
+        Feature<?> current = null;
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = in.readLine()) != null; ) {
             String[] words = line.split(" ");
             try {
                 if (current != null && !current.topic.equals(words[1])) {
-                    Feature previous = current;
+                    Feature<?> previous = current;
                     current = null;
                     previous.stop();
                 }

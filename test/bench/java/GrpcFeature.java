@@ -17,12 +17,11 @@ import org.apache.rocketmq.client.apis.producer.Transaction;
 import org.apache.rocketmq.client.apis.producer.TransactionResolution;
 
 /** The features of rocketmq-client-java. */
-public class GrpcFeature extends Feature {
+public class GrpcFeature extends Feature<Producer> {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
     private static final int PRIORITIES = 8;
 
     private final ClientConfiguration config;
-    private Producer producer;
 
     public static void main(String[] args) throws Exception {
         serveFeatures(GrpcFeature::new);
@@ -37,8 +36,10 @@ public class GrpcFeature extends Feature {
 
     @Override
     AutoCloseable startProducer() throws Exception {
-        return producer = PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics(topic)
+        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics(topic)
             .setTransactionChecker(_ -> TransactionResolution.COMMIT).build();
+        producers.add(producer);
+        return producer;
     }
 
     @Override
@@ -98,6 +99,7 @@ public class GrpcFeature extends Feature {
     @Override
     void send(byte[] body, Consumer<Throwable> done) {
         int key = sequence++;
+        Producer producer = producerOf(key);
         MessageBuilder message = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body);
         switch (name) {
             case "ordered", "deadletter" -> message.setMessageGroup("key" + key % FEW_KEYS);

@@ -5,6 +5,7 @@ import java.util.Properties;
 import java.util.function.Consumer;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -40,12 +41,17 @@ public class KafkaLoad extends Load {
             settings.put("auto.offset.reset", "earliest");
             if (OPEN_MESSAGING) {
                 settings.put("max.partition.fetch.bytes", 10 << 20);
+                settings.put("enable.auto.commit", false);
             }
             KafkaConsumer<byte[], byte[]> consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer());
             new Thread(() -> {
                 consumer.subscribe(List.of(topic));
                 while (true) {
-                    consumer.poll(Duration.ofSeconds(1)).forEach(record -> received(group, record.value()));
+                    ConsumerRecords<byte[], byte[]> records = consumer.poll(Duration.ofSeconds(1));
+                    records.forEach(record -> received(group, record.value()));
+                    if (OPEN_MESSAGING && !records.isEmpty()) {
+                        consumer.commitAsync(records.nextOffsets(), null);
+                    }
                 }
             }).start();
         }
@@ -65,7 +71,7 @@ public class KafkaLoad extends Load {
             int copies = brokers.split(",").length;
             Map<String, String> keys = Map.of(
                     "min.insync.replicas", "" + (copies / 2 + 1), "flush.messages", "" + (topic.endsWith("Fsync") ? 1 : Long.MAX_VALUE));
-            admin.createTopics(List.of(new NewTopic(topic, QUEUES, (short) copies).configs(keys))).all().get();
+            admin.createTopics(List.of(new NewTopic(topic, OPEN_MESSAGING ? 16 : QUEUES, (short) copies).configs(keys))).all().get();
             if (USER != null) {
                 AccessControlEntry all = new AccessControlEntry("User:" + USER, "*", AclOperation.ALL, AclPermissionType.ALLOW);
                 admin.createAcls(List.of(

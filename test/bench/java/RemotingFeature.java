@@ -1,5 +1,6 @@
 import java.util.ArrayList;
 import java.util.List;
+import java.util.UUID;
 import java.util.function.Consumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyContext;
@@ -21,10 +22,9 @@ import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.remoting.protocol.heartbeat.MessageModel;
 
 /** The features of RocketMQ's remoting client. */
-public class RemotingFeature extends Feature implements TransactionListener {
+public class RemotingFeature extends Feature<TransactionMQProducer> implements TransactionListener {
     private static final int TIMEOUT_MILLIS = 30_000;
 
-    private final TransactionMQProducer producer;
     private List<Message> batch = new ArrayList<>();
     private List<Consumer<Throwable>> batched = new ArrayList<>();
 
@@ -34,25 +34,28 @@ public class RemotingFeature extends Feature implements TransactionListener {
 
     RemotingFeature(String address, String topic) {
         super(address, topic);
-        producer = new TransactionMQProducer(topic + "_producer", RocketMQLoad.signer());
     }
 
     @Override
     AutoCloseable startProducer() throws Exception {
+        TransactionMQProducer producer = new TransactionMQProducer(topic + "_producer", RocketMQLoad.signer());
+        producer.setInstanceName(UUID.randomUUID().toString());
         producer.setNamesrvAddr(address);
         producer.setSendMsgTimeout(TIMEOUT_MILLIS);
         producer.setCompressMsgBodyOverHowmuch(Integer.MAX_VALUE);
         producer.setTransactionListener(this);
         producer.start();
+        producers.add(producer);
         return producer::shutdown;
     }
 
     @Override
     AutoCloseable startConsumer() throws Exception {
         if (name.equals("query")) {
-            return null;
+            return () -> { };
         }
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic, RocketMQLoad.signer(), new AllocateMessageQueueAveragely());
+        consumer.setInstanceName(UUID.randomUUID().toString());
         consumer.setNamesrvAddr(address);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setClientRebalance(!name.equals("pop"));
@@ -80,7 +83,7 @@ public class RemotingFeature extends Feature implements TransactionListener {
             return ConsumeConcurrentlyStatus.RECONSUME_LATER;
         }
         if (name.equals("reply")) {
-            inBackground(this::failed, () -> check(producer.send(MessageUtil.createReplyMessage(message, message.getBody()))));
+            inBackground(this::failed, () -> check(producerOf(0).send(MessageUtil.createReplyMessage(message, message.getBody()))));
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         }
         received(0, message.getBody());
@@ -91,6 +94,7 @@ public class RemotingFeature extends Feature implements TransactionListener {
     @Override
     void send(byte[] body, Consumer<Throwable> done) throws Exception {
         int key = sequence++;
+        TransactionMQProducer producer = producerOf(key);
         Message message = new Message(topic, body);
         switch (name) {
             case "tag" -> message.setTags(selected() ? "selected" : "other");
@@ -130,7 +134,7 @@ public class RemotingFeature extends Feature implements TransactionListener {
     void flush() throws Exception {
         List<Consumer<Throwable>> all = batched;
         if (!all.isEmpty()) {
-            producer.send(batch, RocketMQLoad.callback(failure -> all.forEach(done -> done.accept(failure))));
+            producerOf(sequence / BATCH).send(batch, RocketMQLoad.callback(failure -> all.forEach(done -> done.accept(failure))));
             batch = new ArrayList<>();
             batched = new ArrayList<>();
         }

@@ -15,7 +15,8 @@ import org.apache.rocketmq.remoting.RPCHook;
 
 /**
  * The load with RocketMQ's remoting client. The producer and each group have connections of their own, as separate applications do.
- * They use the addresses of a list in turn, so that every run puts the same load on each proxy.
+ * They use the addresses of a list in turn, so that every run puts the same load on each proxy. With OpenMessaging's settings they
+ * share one proxy, which is the worst that its random choice can give.
  */
 public class RocketMQLoad extends Load {
     private final DefaultMQProducer producer = new DefaultMQProducer("producer", signer());
@@ -44,7 +45,7 @@ public class RocketMQLoad extends Load {
             });
             consumer.start();
         }
-        producer.setNamesrvAddr(addresses[GROUPS % addresses.length]);
+        producer.setNamesrvAddr(addresses[OPEN_MESSAGING ? 0 : GROUPS % addresses.length]);
         producer.setMqClientApiTimeout(60_000);
         producer.setSendMsgTimeout(60_000);
         producer.setAutoBatch(OPEN_MESSAGING || LINGER_MILLIS != null);
