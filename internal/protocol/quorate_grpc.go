@@ -10,6 +10,13 @@ const FieldVerifyHalf = "quorateVerifyHalf"
 // invisible time, so a time of 0 only checks that the handle is still valid.
 const FieldKeepHandle = "quorateKeepHandle"
 
+// FieldWidePop in POP_MESSAGE replaces maxMsgNums with a number up to WidePopMax. Each queue still gives at most 32 messages. It has no
+// effect on an orderly pop, on a priority topic or under a quota.
+const (
+	FieldWidePop = "quorateWidePop"
+	WidePopMax   = 256
+)
+
 // ResolveClientRequest is QUORATE_RESOLVE_CLIENT: a proxy reads the settings of a topic and a consumer group on behalf of a gRPC
 // client. Both names are optional. It needs the client's own rights, so it also serves as an access check.
 type ResolveClientRequest struct {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/memlimit"
+	"github.com/quorate/quorate/internal/protocol"
 )
 
 const (
@@ -28,7 +29,7 @@ type GRPCConfig struct {
 	SendAttempts      int  `conf:"grpcClientProducerMaxAttempts" bounds:"1..1000"`      // sent to producers
 
 	WaitMax      time.Duration `conf:"grpcClientConsumerMaxLongPollingTimeoutMillis,ms" bounds:"1..600000"` // of one receive
-	ReceiveBatch int           `conf:"grpcClientConsumerLongPollingBatchSize" bounds:"1..2147483647"`       // sent to push consumers; at most 32 apply
+	ReceiveBatch int           `conf:"grpcClientConsumerLongPollingBatchSize" bounds:"1..2147483647"`       // sent to push consumers; at most 256 apply
 	Invisible    time.Duration `conf:"defaultInvisibleTimeMills,ms" bounds:"100..43200000"`                 // for push consumers, and each renewal
 	InvisibleMax time.Duration `conf:"maxInvisibleTimeMills,ms" bounds:"1..2147483647"`                     // that a client may request
 	AutoRenew    bool          `conf:"enableProxyAutoRenew"`                                                // renew push consumers' messages
@@ -56,7 +57,7 @@ func DefaultGRPCConfig() GRPCConfig {
 	return GRPCConfig{
 		Port: 8081, BodyBytesMax: 4 << 20, RequestBytesMax: 32 << 20, PropertyBytesMax: 16 << 10, PropertiesMax: 128,
 		MessageGroupBytes: 64, CheckMessageType: true, SendAttempts: 3,
-		WaitMax: 20 * time.Second, ReceiveBatch: 32, Invisible: time.Minute, InvisibleMax: 12 * time.Hour, AutoRenew: true,
+		WaitMax: 20 * time.Second, ReceiveBatch: protocol.WidePopMax, Invisible: time.Minute, InvisibleMax: 12 * time.Hour, AutoRenew: true,
 		RenewMax: 3 * time.Hour, ClientExpiry: 2 * time.Minute,
 		CallsMax: 10_000, ReceivesMax: 20_000, RenewalsMax: 200_000, LiteRenewalsMax: 100,
 	}

@@ -33,7 +33,7 @@ func TestSettings(t *testing.T) {
 	require.NotNil(t, got.GetMetric())
 
 	_, got = s.telemetry(consumerSettings())
-	require.EqualValues(t, 32, got.GetSubscription().GetReceiveBatchSize())
+	require.EqualValues(t, protocol.WidePopMax, got.GetSubscription().GetReceiveBatchSize())
 	require.EqualValues(t, 17, got.GetBackoffPolicy().GetMaxAttempts())
 	require.Len(t, got.GetBackoffPolicy().GetCustomizedBackoff().GetNext(), 18)
 

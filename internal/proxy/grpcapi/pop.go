@@ -53,11 +53,11 @@ func (r *receive) pop(ctx context.Context, broker string) ([]delivery, error) {
 	}
 	size := r.service.sizeOf(source{r.subject, broker})
 	r.size = size
-	count, reserved, err := r.makeRoom(ctx, broker, int(h.MaxMsgNums))
+	count, reserved, err := r.makeRoom(ctx, broker, size.width(int(h.MaxMsgNums)))
 	if err != nil {
 		return nil, err
 	}
-	h.MaxMsgNums = int32(count)
+	h.MaxMsgNums = int32(min(count, receiveBatchMax))
 	c := r.within(time.Until(deadlineOf(ctx, time.Now())))
 	var stalled <-chan time.Time
 	if len(r.brokers) > 1 { // a notification reports when the group is back
@@ -75,7 +75,11 @@ func (r *receive) pop(ctx context.Context, broker string) ([]delivery, error) {
 		}
 		return found, err
 	}
-	done := c.start(ctx, broker, c.request(request, nil))
+	cmd := c.request(request, nil)
+	if count > receiveBatchMax {
+		cmd.Ext = cmd.Ext.Add(protocol.FieldWidePop, strconv.Itoa(count))
+	}
+	done := c.start(ctx, broker, cmd)
 	c.origin.session.Flush()
 	select {
 	case o := <-done:
@@ -108,7 +112,7 @@ func decodePop(o outcome, broker, topic string) ([]delivery, error) {
 		return nil, fmt.Errorf("decode POP response of %s: %w", broker, err)
 	}
 	starts, counts := parsePopInfo(h.StartOffsetInfo), parsePopInfo(h.OrderCountInfo)
-	found := make([]delivery, 0, min(strings.Count(h.MsgOffsetInfo, ",")+len(starts), receiveBatchMax))
+	found := make([]delivery, 0, min(strings.Count(h.MsgOffsetInfo, ",")+len(starts), protocol.WidePopMax))
 	for body := o.resp.Body; len(body) > 0; {
 		record, err := message.DecodeRecord(body, false)
 		if err != nil {

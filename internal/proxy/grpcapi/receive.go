@@ -86,7 +86,7 @@ func (c *call) newReceive(ctx context.Context, req *pb.ReceiveMessageRequest) (*
 	s := c.service
 	c.conn.receives.Add(1)
 	r := &receive{
-		call: c, batch: min(int(req.GetBatchSize()), receiveBatchMax), invisible: req.GetInvisibleDuration().AsDuration(),
+		call: c, batch: int(req.GetBatchSize()), invisible: req.GetInvisibleDuration().AsDuration(),
 		renew: req.GetAutoRenew() && s.cfg.AutoRenew, attemptID: req.GetAttemptId(), memory: charge{budget: s.deliveries},
 	}
 	if r.renew || req.GetAutoRenew() && r.invisible == 0 {
@@ -112,6 +112,7 @@ func (c *call) newReceive(ctx context.Context, req *pb.ReceiveMessageRequest) (*
 	if err := r.checkLite(); err != nil {
 		return nil, c.unlessDenied(ctx, err)
 	}
+	r.batch = min(r.batch, batchMaxOf(req.GetAutoRenew(), r.settings))
 	if r.brokers = route.brokers(protocol.PermRead); len(r.brokers) == 0 {
 		return nil, noQueue(c.topic, "readable")
 	}
@@ -122,6 +123,15 @@ func (c *call) newReceive(ctx context.Context, req *pb.ReceiveMessageRequest) (*
 		r.brokers = slices.Concat(r.brokers[i:], r.brokers[:i])
 	}
 	return r, nil
+}
+
+// batchMaxOf returns the most messages of one receive. A push consumer has one receive in flight for each replica group, and each waits for
+// an fsync, so the size bounds its rate. It asks for no more than its cache has room for.
+func batchMaxOf(push bool, set *settings) int {
+	if push && !set.Orderly && set.LiteParent == "" {
+		return protocol.WidePopMax
+	}
+	return receiveBatchMax
 }
 
 // waitOf returns how long a receive may wait. The Go simple consumer states that only in its settings and its deadline.

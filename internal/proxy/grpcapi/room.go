@@ -32,7 +32,13 @@ type popSize struct {
 	bytes atomic.Int64
 	// expanded is what a message needs beyond that on delivery; see expansion.
 	expanded atomic.Int64
+	// count is that of the last response.
+	count atomic.Int32
 }
+
+// width returns how many of the wanted messages to pop. Memory is reserved for all of them, so POPs exceed the usual limit only
+// while their source fills them.
+func (p *popSize) width(wanted int) int { return min(wanted, max(2*int(p.count.Load()), receiveBatchMax)) }
 
 const sizeUnknown, sizeIdle = 0, -1
 
@@ -59,7 +65,7 @@ func (p *popSize) delivery(count int) (fitting int, bytes int64) {
 
 // learn notes the stored size of a response's messages.
 func (p *popSize) learn(found []delivery) {
-	if len(found) == 0 {
+	if p.count.Store(int32(len(found))); len(found) == 0 {
 		p.bytes.CompareAndSwap(sizeUnknown, sizeIdle)
 		return
 	}

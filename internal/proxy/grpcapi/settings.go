@@ -119,7 +119,7 @@ func (s *Service) completeSettings(out *pb.Settings, set *settings) {
 		return
 	}
 	sub := out.GetSubscription()
-	sub.Fifo, sub.ReceiveBatchSize = new(set.Orderly), new(int32(min(s.cfg.ReceiveBatch, receiveBatchMax)))
+	sub.Fifo, sub.ReceiveBatchSize = new(set.Orderly), new(int32(min(s.cfg.ReceiveBatch, batchMaxOf(true, set))))
 	sub.LiteSubscriptionQuota, sub.MaxLiteTopicSize = new(set.LiteQuota), new(int32(names.LiteBytesMax))
 	sub.LongPollingTimeout = durationpb.New(s.cfg.WaitMax)
 

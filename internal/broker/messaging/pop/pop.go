@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/backup/archive"
@@ -50,6 +51,9 @@ func (s *state) pop(ctx context.Context, c remoting.Call[protocol.PopMessageRequ
 	}
 	if err := s.prepare(&p.request, h.ExpType); err != nil {
 		return nil, err
+	}
+	if wide, err := strconv.Atoi(c.Command.Ext.Get(protocol.FieldWidePop)); err == nil && !p.orderly && !p.byPriority {
+		p.wanted = min(max(wide, p.wanted), protocol.WidePopMax)
 	}
 	s.Clients.Note(c.Conn.ID(), p.group, membership.Usage{Popped: nowMillis()})
 	since := s.Arrival()
@@ -146,7 +150,7 @@ func (s *state) take(p *popping, key queueKey) error {
 	defer q.reading.Unlock()
 	s.mu.Lock()
 	v, version := p.view(key, q.next, q.ordered), q.version
-	count, err := s.allowance(&p.request, q, p.wanted-p.count)
+	count, err := s.allowance(&p.request, q, min(p.wanted-p.count, batchMax))
 	s.mu.Unlock()
 	if count == 0 {
 		return err
