@@ -17,7 +17,8 @@ const refusalTime = time.Minute
 // acknowledgement would wait behind the sends in the socket's buffers.
 type trunkPair [2]*remoting.Trunk
 
-const producersTrunk, consumersTrunk = 0, 1
+// consumersTrunk is an index in a trunkPair.
+const consumersTrunk = 1
 
 // trunks are the connections to a broker that carry links as channels. The dialQueue's mutex guards them.
 type trunks struct {
