@@ -38,7 +38,9 @@ type popSize struct {
 
 // width returns how many of the wanted messages to pop. Memory is reserved for all of them, so POPs exceed the usual limit only
 // while their source fills them.
-func (p *popSize) width(wanted int) int { return min(wanted, max(2*int(p.count.Load()), receiveBatchMax)) }
+func (p *popSize) width(wanted int) int {
+	return min(wanted, max(2*int(p.count.Load()), receiveBatchMax))
+}
 
 const sizeUnknown, sizeIdle = 0, -1
 

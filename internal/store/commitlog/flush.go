@@ -17,7 +17,9 @@ func (l *Log) runWriter(ctx context.Context) {
 	}
 	pending := func() bool { return l.WriteFailed() == nil && reached.Load() < l.appended.Load() }
 	var taken uint64 // records before the last write
-	unflushed := func() batchSize { return batchSize{l.gatherer.appends.Load() - taken, l.appended.Load() - reached.Load()} }
+	unflushed := func() batchSize {
+		return batchSize{l.gatherer.appends.Load() - taken, l.appended.Load() - reached.Load()}
+	}
 	for ctx.Err() == nil && l.writer.park(ctx, pending) {
 		for pending() && ctx.Err() == nil {
 			l.gatherer.gather(ctx, l.cfg.GroupCommitWait, unflushed)
