@@ -119,7 +119,8 @@ func (s *Service) completeSettings(out *pb.Settings, set *settings) {
 		return
 	}
 	sub := out.GetSubscription()
-	sub.Fifo, sub.ReceiveBatchSize = new(set.Orderly), new(int32(min(s.cfg.ReceiveBatch, batchMaxOf(true, set))))
+	push := out.GetClientType() == pb.ClientType_PUSH_CONSUMER
+	sub.Fifo, sub.ReceiveBatchSize = new(set.Orderly), new(int32(min(s.cfg.ReceiveBatch, batchMaxOf(push, set))))
 	sub.LiteSubscriptionQuota, sub.MaxLiteTopicSize = new(set.LiteQuota), new(int32(names.LiteBytesMax))
 	sub.LongPollingTimeout = durationpb.New(s.cfg.WaitMax)
 
