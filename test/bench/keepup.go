@@ -49,10 +49,8 @@ func (c *comparison) startForKeepUp(ctx context.Context, dir string, options []s
 		}
 		for n, d := range ways {
 			d.client, d.topic = client, fmt.Sprint(officialTopic, "KeepUp", n)
-			for _, args := range [][]string{{"topic", "create", d.topic, "--queues", openMessagingQueues}, {"topic", "route", d.topic}} {
-				if err := command(ctx, b.binary, append(args, d.connection...)...); err != nil {
-					return nil, err
-				}
+			if err := createTopicWithQueues(ctx, b.binary, d.topic, openMessagingQueues, d.connection); err != nil {
+				return nil, err
 			}
 		}
 		all = append(all, ways...)

@@ -70,7 +70,11 @@ func startRocketMQClient(ctx context.Context, dir string, options ...string) (*j
 
 // createTopic returns once the NameServer has the topic's route.
 func createTopic(ctx context.Context, binary, topic string, connection ...string) error {
-	if err := command(ctx, binary, append([]string{"topic", "create", topic, "--queues", officialQueues}, connection...)...); err != nil {
+	return createTopicWithQueues(ctx, binary, topic, officialQueues, connection)
+}
+
+func createTopicWithQueues(ctx context.Context, binary, topic, queues string, connection []string) error {
+	if err := command(ctx, binary, append([]string{"topic", "create", topic, "--queues", queues}, connection...)...); err != nil {
 		return err
 	}
 	return command(ctx, binary, append([]string{"topic", "route", topic}, connection...)...)
