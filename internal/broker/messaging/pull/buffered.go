@@ -1,6 +1,7 @@
 package pull
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,10 +11,11 @@ import (
 	"github.com/quorate/quorate/internal/broker/consumer/clients"
 	"github.com/quorate/quorate/internal/broker/consumer/rewind"
 	"github.com/quorate/quorate/internal/protocol"
+	"github.com/quorate/quorate/internal/remoting"
 )
 
 const (
-	bufferedTimeout = 5 * time.Second
+	reportTimeout = 5 * time.Second
 	// bufferSpan covers a client's default consumeConcurrentlyMaxSpan and one more pull.
 	bufferSpan = 2048
 )
@@ -40,16 +42,16 @@ func (o *op) includeBuffered(ctx context.Context) error {
 	if i < 0 && o.view.SysFlag&flagSubscription == 0 {
 		return protocol.Errorf(protocol.SubscriptionNotExist, "this client has sent no heartbeat yet; retry later")
 	}
-	ask := &protocol.GetConsumerRunningInfoRequest{ConsumerGroup: o.group.Name, ClientID: "unknown"} // Java ignores the id
+	var clientID string
 	if i >= 0 {
-		ask.ClientID = members[i].ClientID
+		clientID = members[i].ClientID
 	}
-	switch err := o.askBuffered(ctx, ask); {
+	switch err := o.askBuffered(ctx, clientID); {
 	case errors.Is(err, fastjson.ErrMemory):
 		return protocol.Errorf(protocol.SystemBusy, "too many consumers are being moved; retry later")
 	case err != nil:
 		d.Logger.Warn("a consumer does not report its buffered messages; moving it back by the default size of its buffer",
-			"consumer_group", o.group.Name, "topic", o.topic.Name, "client", ask.ClientID, "error", err)
+			"consumer_group", o.group.Name, "topic", o.topic.Name, "client", clientID, "error", err)
 		o.assumeFullBuffer()
 	}
 	return nil
@@ -64,10 +66,15 @@ func (o *op) assumeFullBuffer() {
 	r.NextBegin = min(r.NextBegin, first)
 }
 
-func (o *op) askBuffered(ctx context.Context, ask *protocol.GetConsumerRunningInfoRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, bufferedTimeout)
+// askConsumer requests a consumer's running info. Java ignores the client id, which may be empty.
+func askConsumer(ctx context.Context, conn *remoting.Conn, group, clientID string) (*protocol.Command, error) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	response, err := o.x.Conn.Invoke(ctx, protocol.NewRequest(ask, nil))
+	return conn.Invoke(ctx, protocol.NewRequest(&protocol.GetConsumerRunningInfoRequest{ConsumerGroup: group, ClientID: cmp.Or(clientID, "unknown")}, nil))
+}
+
+func (o *op) askBuffered(ctx context.Context, clientID string) error {
+	response, err := askConsumer(ctx, o.x.Conn, o.group.Name, clientID)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package pull
 
 import (
-	"context"
 	"maps"
 	"strconv"
 	"sync"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/fastjson"
-	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
 	"github.com/quorate/quorate/internal/store"
 )
@@ -149,10 +147,9 @@ func (o *op) noteBacklog() {
 }
 
 // isUnlimited asks a consumer whether it has no pullInterval, and at least the default thresholds of its cache.
+// A refusal has no body, and so is an error.
 func isUnlimited(conn *remoting.Conn, group string) (bool, error) {
-	ctx, cancel := context.WithTimeout(conn.Context(), bufferedTimeout)
-	defer cancel()
-	response, err := conn.Invoke(ctx, protocol.NewRequest(&protocol.GetConsumerRunningInfoRequest{ConsumerGroup: group, ClientID: "unknown"}, nil))
+	response, err := askConsumer(conn.Context(), conn, group, "")
 	if err != nil {
 		return false, err
 	}
@@ -164,7 +161,7 @@ func isUnlimited(conn *remoting.Conn, group string) (bool, error) {
 			Span     string `json:"consumeConcurrentlyMaxSpan"`
 		} `json:"properties"`
 	}
-	if err := fastjson.Unmarshal(response.Body, &info); err != nil {
+	if err := fastjson.UnmarshalStrict(response.Body, &info); err != nil {
 		return false, err
 	}
 	atLeast := func(text string, least int) bool {
