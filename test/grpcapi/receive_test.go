@@ -138,6 +138,26 @@ func TestRetriesEndInTheDeadLetterQueue(t *testing.T) {
 	}
 }
 
+// Receives that compete for messages pause after an empty pop, and notifications end during those pauses.
+func TestNoReceiveWaitsBesideAMessage(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, broker("a", nil), broker("b", nil)).startProxy().connect()
+	s.nothing()
+	for range 100 {
+		var waiting []func(pb.Code) []*pb.Message
+		for i := range 8 {
+			waiting = append(waiting, s.open(1))
+			if i%2 == 1 {
+				s.send(newMessage("x"))
+				s.send(newMessage("x"))
+			}
+		}
+		for _, read := range waiting {
+			s.ack(read(pb.Code_OK)[0])
+		}
+	}
+}
+
 func TestOrderlyGroupBlocksItsQueue(t *testing.T) {
 	t.Parallel()
 	s := start(t, nil)

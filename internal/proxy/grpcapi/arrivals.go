@@ -91,7 +91,12 @@ func (a *arrivals) fired(me *waiter) (brokers []string) {
 }
 
 // arm sends the missing notification requests as c. Any result wakes a waiter, whose own POP then finds the message or the error.
+//
+// A waiter that is already woken sends none. They would hide from fired which notifications have ended, and so it would never pop.
 func (a *arrivals) arm(me *waiter, c *call) {
+	if len(me.wake) > 0 {
+		return
+	}
 	for _, w := range me.watches {
 		a.mu.Lock()
 		armed := w.armed
