@@ -238,12 +238,20 @@ func BatchEndOf[T BatchEnd](x *Exchange) (end T, found bool) {
 	return end, found
 }
 
-func (c *Conn) endBatch() {
+// EndBatch runs what the earlier requests of the same read gave to AtBatchEnd. It is for an inline handler that may wait for the disk,
+// and has no effect on a trunk.
+func (x *Exchange) EndBatch() { x.Conn.runEnds() }
+
+func (c *Conn) runEnds() {
 	for i, e := range c.ends {
 		c.ends[i] = nil
 		e.BatchEnd()
 	}
 	c.ends = c.ends[:0]
+}
+
+func (c *Conn) endBatch() {
+	c.runEnds()
 	if t := c.trunk.Load(); t != nil {
 		t.endBatch()
 	} else if c.receiver != nil {

@@ -91,6 +91,7 @@ func (h *Handlers) pull(x *remoting.Exchange) { h.start(x, false) }
 func (h *Handlers) litePull(x *remoting.Exchange) { h.start(x, true) }
 
 func (h *Handlers) start(x *remoting.Exchange, lite bool) {
+	x.EndBatch() // sends that stay unwritten during a slow read would look like a stalled disk
 	o := h.ops.Get().(*op)
 	o.x, o.lite = x, lite
 	if err := protocol.DecodePull(x.Command.Ext, &o.view); err != nil {
