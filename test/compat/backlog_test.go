@@ -22,7 +22,7 @@ func TestOnlyAJavaConsumerWithoutLimitsGetsLargerResponses(t *testing.T) {
 		out, err := javaProgram(t, version, "Backlog").Run(ctx, t.TempDir(), "Backlog", nil, "", c.nameServer, topic)
 		cancel()
 		require.NoError(t, err)
-		require.Contains(t, out, "interval 32\nthreshold 32\n")
+		require.Contains(t, out, "interval 32\nthreshold 32\nbatch 32\n")
 		var largest int
 		_, err = fmt.Sscanf(out, "default %d", &largest)
 		require.NoError(t, err, out)

@@ -8,6 +8,8 @@ import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.hook.FilterMessageContext;
+import org.apache.rocketmq.client.hook.FilterMessageHook;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
@@ -28,7 +30,8 @@ public class Backlog {
         });
         List<Reader> readers = List.of(
             start(args, "default", c -> { }), start(args, "orderly", c -> { }),
-            start(args, "interval", c -> c.setPullInterval(1)), start(args, "threshold", c -> c.setPullThresholdForQueue(500)));
+            start(args, "interval", c -> c.setPullInterval(1)), start(args, "threshold", c -> c.setPullThresholdForQueue(500)),
+            start(args, "batch", c -> c.setConsumeMessageBatchMaxSize(200)));
         DefaultMQProducer producer = new DefaultMQProducer("backlog");
         producer.setNamesrvAddr(args[0]);
         producer.setSendMsgTimeout(60_000);
@@ -63,6 +66,17 @@ public class Backlog {
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(args[1], "*");
         configure.accept(consumer);
+        consumer.getDefaultMQPushConsumerImpl().registerFilterMessageHook(new FilterMessageHook() {
+            @Override
+            public String hookName() {
+                return "largest";
+            }
+
+            @Override
+            public void filterMessage(FilterMessageContext response) {
+                r.largest.accumulateAndGet(response.getMsgList().size(), Math::max);
+            }
+        });
         if (name.equals("orderly")) {
             consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {
                 if (messages.get(0).getQueueOffset() == r.received.get()) {
@@ -72,9 +86,7 @@ public class Backlog {
                 return ConsumeOrderlyStatus.SUCCESS;
             });
         } else {
-            consumer.setConsumeMessageBatchMaxSize(1024); // the listener gets each response whole
             consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
-                r.largest.accumulateAndGet(messages.size(), Math::max);
                 messages.forEach(m -> r.offsets.addAndGet(m.getQueueOffset()));
                 r.received.addAndGet(messages.size());
                 return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;

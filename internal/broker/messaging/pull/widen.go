@@ -2,6 +2,7 @@ package pull
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -146,8 +147,8 @@ func (o *op) noteBacklog() {
 	}
 }
 
-// isUnlimited asks a consumer whether it has no pullInterval, and at least the default thresholds of its cache.
-// A refusal has no body, and so is an error.
+// isUnlimited asks a consumer whether it has no pullInterval, and at least the default thresholds of its cache. The batches of
+// its listener must not depend on the response's size either. A refusal has no body, and so is an error.
 func isUnlimited(conn *remoting.Conn, group string) (bool, error) {
 	response, err := askConsumer(conn.Context(), conn, group, "")
 	if err != nil {
@@ -159,6 +160,7 @@ func isUnlimited(conn *remoting.Conn, group string) (bool, error) {
 			Messages string `json:"pullThresholdForQueue"`
 			MiB      string `json:"pullThresholdSizeForQueue"`
 			Span     string `json:"consumeConcurrentlyMaxSpan"`
+			Batch    string `json:"consumeMessageBatchMaxSize"`
 		} `json:"properties"`
 	}
 	if err := fastjson.UnmarshalStrict(response.Body, &info); err != nil {
@@ -169,5 +171,6 @@ func isUnlimited(conn *remoting.Conn, group string) (bool, error) {
 		return err == nil && n >= least
 	}
 	s := info.Settings
-	return s.Interval == "0" && atLeast(s.Messages, cacheDefault) && atLeast(s.MiB, 100) && atLeast(s.Span, 2000), nil
+	sameBatches := slices.Contains([]string{"1", "2", "4", "8", "16", "32"}, s.Batch)
+	return sameBatches && s.Interval == "0" && atLeast(s.Messages, cacheDefault) && atLeast(s.MiB, 100) && atLeast(s.Span, 2000), nil
 }

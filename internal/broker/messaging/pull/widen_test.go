@@ -23,7 +23,7 @@ import (
 func TestOnlyAnUnlimitedJavaPushConsumerGetsLargerResponses(t *testing.T) {
 	const lite = 16
 	const defaults = `{"mqTable":{{"brokerName":"b","queueId":0,"topic":"T"}:{"cachedMsgCount":1}},"properties":{"consumeConcurrentlyMaxSpan":"2000",` +
-		`"pullInterval":"0","pullThresholdForQueue":"1000","pullThresholdSizeForQueue":"100"}}`
+		`"consumeMessageBatchMaxSize":"1","pullInterval":"0","pullThresholdForQueue":"1000","pullThresholdSizeForQueue":"100"}}`
 	type consumer struct {
 		language    protocol.Language
 		consumeType string
@@ -55,6 +55,8 @@ func TestOnlyAnUnlimitedJavaPushConsumerGetsLargerResponses(t *testing.T) {
 		"larger threshold":   {sets(1, "1000", "5000"), widening},
 		"size threshold":     {sets(1, "100", "1"), []int{32}},
 		"span":               {sets(1, "2000", "10"), []int{32}},
+		"batch listener":     {sets(1, "1", "32"), widening},
+		"larger batches":     {sets(1, "1", "200"), []int{32}},
 		"no report":          {func(c *consumer) { c.report = func(int) string { return "" } }, []int{32}},
 		"slow listeners":     {func(c *consumer) { c.cached = 900 }, []int{32, 64, 100}},
 		"full cache":         {func(c *consumer) { c.cached = 990 }, []int{32}},
