@@ -14,21 +14,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/rig"
 )
 
-type heldReads struct {
-	pull.Queues
-
-	until chan struct{}
-}
-
-func (q heldReads) Get(name string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error {
-	<-q.until
-	return q.Queues.Get(name, queueID, offset, maxCount, maxBytes, f, into)
-}
-
 func TestSendIsFlushedWhileTheNextPullOfItsConnectionReads(t *testing.T) {
 	until := make(chan struct{})
 	defer close(until)
-	r := rig.New(t, rig.Options{TCP: true, Queues: func(q pull.Queues) pull.Queues { return heldReads{q, until} }})
+	r := rig.New(t, rig.Options{TCP: true, Queues: func(q pull.Queues) pull.Queues { return observedQueues{q, func(store.Filter) { <-until }} }})
 	require.NoError(t, r.Topics.Put(topic.Config{Name: "T", ReadQueues: 1, WriteQueues: 1, Perm: 6}))
 	fill(t, r, "")
 	require.NotNil(t, r.Groups.Find("g"))
