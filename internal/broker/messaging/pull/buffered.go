@@ -1,7 +1,6 @@
 package pull
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -18,6 +17,8 @@ const (
 	reportTimeout = 5 * time.Second
 	// bufferSpan covers a client's default consumeConcurrentlyMaxSpan and one more pull.
 	bufferSpan = 2048
+	// unknownClient stands for the id of a client whose heartbeat is not at hand.
+	unknownClient = "unknown"
 )
 
 // includeBuffered moves a rewound client back to the first message in its buffer, because it discards the buffer when it is moved.
@@ -42,7 +43,7 @@ func (o *op) includeBuffered(ctx context.Context) error {
 	if i < 0 && o.view.SysFlag&flagSubscription == 0 {
 		return protocol.Errorf(protocol.SubscriptionNotExist, "this client has sent no heartbeat yet; retry later")
 	}
-	var clientID string
+	clientID := unknownClient
 	if i >= 0 {
 		clientID = members[i].ClientID
 	}
@@ -66,11 +67,11 @@ func (o *op) assumeFullBuffer() {
 	r.NextBegin = min(r.NextBegin, first)
 }
 
-// askConsumer requests a consumer's running info. Java ignores the client id, which may be empty.
+// askConsumer requests a consumer's running info. Java ignores the client id.
 func askConsumer(ctx context.Context, conn *remoting.Conn, group, clientID string) (*protocol.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	return conn.Invoke(ctx, protocol.NewRequest(&protocol.GetConsumerRunningInfoRequest{ConsumerGroup: group, ClientID: cmp.Or(clientID, "unknown")}, nil))
+	return conn.Invoke(ctx, protocol.NewRequest(&protocol.GetConsumerRunningInfoRequest{ConsumerGroup: group, ClientID: clientID}, nil))
 }
 
 func (o *op) askBuffered(ctx context.Context, clientID string) error {

@@ -118,3 +118,17 @@ func TestAPullBeforeItsHeartbeatIsNotFilteredByAnotherMember(t *testing.T) {
 	forwarded := connect(t, r, protocol.Java, sql, "TAGS = 'paid'", 3)
 	require.Equal(t, []string{"paid-0"}, bodies(t, forwarded.pull()), "the version identifies the member")
 }
+
+// Java gives its subscription a new version at each rebalance, and skips that heartbeat while it is sending another.
+func TestAJavaPullByTagsDoesNotWaitForASkippedHeartbeat(t *testing.T) {
+	r := startForMembers(t)
+	fill(t, r, "paid", "sent")
+	byTags := connect(t, r, protocol.Java, protocol.ExpressionTag, "paid", 1).join()
+	byTags.SubVersion = 2
+	require.Equal(t, []string{"paid-0", "sent-1"}, bodies(t, byTags.pull()))
+	require.Equal(t, []string{"paid-0"}, bodies(t, byTags.join().pull()))
+
+	bySQL := connect(t, r, protocol.Java, protocol.ExpressionSQL92, "TAGS = 'paid'", 3).join()
+	bySQL.SubVersion = 4
+	require.EqualValues(t, protocol.SubscriptionNotLatest, bySQL.pull().Code, "the expression may have changed")
+}

@@ -349,12 +349,11 @@ func (o *op) beforeHeartbeat(match clients.Match) (*clients.Subscription, error)
 	switch {
 	case s == nil:
 		return nil, refuse(protocol.SubscriptionNotExist, 0, "consumer group %q is not subscribed to topic %q", v.ConsumerGroup, v.Topic)
-	case s.Version < v.SubVersion:
 	case s.Version == v.SubVersion && s.Version != 0:
 		return s, nil
 	case o.java && string(v.ExpressionType) == protocol.ExpressionTag: // that client compares the tags itself
 		return nil, nil
-	case o.java && v.SubVersion != 0: // no member has this version
+	case s.Version < v.SubVersion, o.java && v.SubVersion != 0: // no member has this version
 	case match == clients.OthersDiffer:
 	case match == clients.OthersAgree && o.directGo: // a new member's first pull can precede its heartbeat
 	default:

@@ -150,7 +150,7 @@ func (o *op) noteBacklog() {
 // isUnlimited asks a consumer whether it has no pullInterval, and at least the default thresholds of its cache. The batches of
 // its listener must not depend on the response's size either. A refusal has no body, and so is an error.
 func isUnlimited(conn *remoting.Conn, group string) (bool, error) {
-	response, err := askConsumer(conn.Context(), conn, group, "")
+	response, err := askConsumer(conn.Context(), conn, group, unknownClient)
 	if err != nil {
 		return false, err
 	}
