@@ -111,7 +111,7 @@ group lag, group ls, group members, group modes, group reset, group set-mode, gr
 mirror status, msg consume, msg delayed, msg dlq export, msg dlq ls, msg dlq resend, msg explain-ack, msg get, msg parked ls,
 msg parked resend, msg query, msg recall, msg send, msg tail, msg trace, namesrv, proxy, quota delete, quota ls, quota set,
 standalone, store dump, store export-rocketmq, store inspect, store repair, store verify, topic delete, topic groups, topic ls,
-topic mapping, topic perm, topic route, topic show, topic status, try, version`
+topic mapping, topic perm, topic purge, topic route, topic show, topic status, try, version`
 
 func (s *scene) startWithMessage() {
 	s.site = s.startSite()

@@ -19,7 +19,7 @@ var ErrFIFOGroup = errors.New("FIFO consumer groups do not read retry topics; re
 var errLiteGroup = errors.New("lite groups do not read retry topics; resend to the lite topic instead (--to-topic)")
 
 // originGroup is the property that names the consumer group of a POP retry.
-const originGroup = "ORIGIN_GROUP"
+const originGroup = message.OriginGroup
 
 // PopRetryTopics returns the V1 and V2 names of a group's POP retry topic.
 func PopRetryTopics(group, topic string) []string {

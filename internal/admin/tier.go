@@ -120,6 +120,7 @@ func (c *Client) RetentionWarnings(ctx context.Context, addrs []string, hours in
 
 // CheckRetention is RetentionWarnings in two lists. The first names the masters that would delete messages before that time.
 func (c *Client) CheckRetention(ctx context.Context, addrs []string, hours int64) (early, others []string) {
+	const useMaxAge = "; to hide them sooner, set max-age"
 	type finding struct {
 		reason string
 		early  bool
@@ -132,9 +133,12 @@ func (c *Client) CheckRetention(ctx context.Context, addrs []string, hours int64
 			return finding{reason: "needs tieredStoreUrl, which could not be checked: " + err.Error()}
 		case s.URL == "":
 			reason := fmt.Sprintf("has no effect until tieredStoreUrl is set; messages are kept for %s (fileReservedTime)", FormatHours(s.LocalHours))
+			if hours < s.LocalHours {
+				reason += useMaxAge
+			}
 			return finding{reason, hours > s.LocalHours}
 		case hours < s.LocalHours:
-			return finding{reason: fmt.Sprintf("is below the local one, so messages are still kept for %s (fileReservedTime)", FormatHours(s.LocalHours))}
+			return finding{reason: fmt.Sprintf("is below the local one, so messages are still kept for %s (fileReservedTime)", FormatHours(s.LocalHours)) + useMaxAge}
 		case s.ReadOnly:
 			return finding{"has no effect while tieredStoreReadOnly is set", hours > s.LocalHours}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/message/names"
@@ -24,6 +23,11 @@ type TopicChange struct {
 func (c *Client) TopicChangeWarnings(ctx context.Context, topic string, changes []TopicChange) (warnings []string, err error) {
 	for _, change := range changes {
 		if warning := c.expiryWarning(ctx, topic, change); warning != "" {
+			warnings = append(warnings, warning)
+		}
+		if warning, err := c.maxAgeWarning(ctx, topic, change); err != nil {
+			return nil, err
+		} else if warning != "" {
 			warnings = append(warnings, warning)
 		}
 		before, after := change.Before, change.After
@@ -134,50 +138,13 @@ func (c *Client) hiddenMessages(ctx context.Context, topic string, change TopicC
 		return "", err
 	}
 	queues := stats.OffsetTable
-	maps.DeleteFunc(queues, func(q protocol.MessageQueue, o protocol.TopicOffset) bool {
-		return q.QueueID < change.After.ReadQueueNums || q.QueueID >= change.Before.ReadQueueNums || o.MaxOffset <= o.MinOffset
+	maps.DeleteFunc(queues, func(q protocol.MessageQueue, _ protocol.TopicOffset) bool {
+		return q.QueueID < change.After.ReadQueueNums || q.QueueID >= change.Before.ReadQueueNums
 	})
-	var stored int64
-	for _, o := range queues {
-		stored += o.MaxOffset - o.MinOffset
-	}
-	if stored == 0 {
-		return "", nil
-	}
-	groups, unread, err := c.unreadByGroup(ctx, change.Addr, topic, queues)
-	readers := "unread: " + strings.Join(unread, ", ")
-	switch {
-	case Is(err, protocol.NoPermission):
-		readers = "this user may not count the unread ones"
-	case err != nil:
+	var hidden Hidden
+	if err := c.countHidden(ctx, change.Addr, topic, queues, &hidden); err != nil || !hidden.AnyUnread() {
 		return "", err
-	case groups == 0:
-		readers = "no consumer group has read them"
-	case len(unread) == 0:
-		return "", nil
 	}
 	return fmt.Sprintf("consumers will no longer see %d stored message(s) of %s at %s (%s); to let them finish, keep --read-queues %d and lower only --write-queues",
-		stored, topic, change.Addr, readers, change.Before.ReadQueueNums), nil
-}
-
-// unreadByGroup returns the number of a topic's consumer groups at one broker, and the lag in queues of each group that has some.
-func (c *Client) unreadByGroup(ctx context.Context, addr, topic string, queues map[protocol.MessageQueue]protocol.TopicOffset) (groups int, unread []string, err error) {
-	var list protocol.GroupList
-	if err := c.call(ctx, addr, &protocol.QueryTopicConsumeByWhoRequest{Topic: topic}, nil, nil, &list); err != nil {
-		return 0, nil, err
-	}
-	for _, group := range slices.Sorted(slices.Values(list.GroupList)) {
-		var lag int64
-		for q, o := range queues {
-			committed, err := c.committedOffset(ctx, addr, group, q)
-			if err != nil {
-				return 0, nil, err
-			}
-			lag += max(o.MaxOffset-max(committed, o.MinOffset), 0)
-		}
-		if lag > 0 {
-			unread = append(unread, fmt.Sprintf("%d by group %s", lag, group))
-		}
-	}
-	return len(list.GroupList), unread, nil
+		hidden.Messages, topic, change.Addr, hidden.Readers(), change.Before.ReadQueueNums), nil
 }

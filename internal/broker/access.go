@@ -19,7 +19,7 @@ func (b *Broker) openAccess(host netip.AddrPort) (err error) {
 		Users: users.Deps{
 			Store: b.store, Writer: b.pipeline, Host: host, Files: b.cfg.Files(), Dir: path.Join(b.cfg.Store.RootDir, "config"), Logger: logger,
 		},
-		Records: b.messages, Cluster: b.cfg.Identity.Cluster, Members: b.deps.TLS.Cluster(), Replicated: b.authority != nil || b.role.Replica(),
+		Records: b.tier.Archive, Cluster: b.cfg.Identity.Cluster, Members: b.deps.TLS.Cluster(), Replicated: b.authority != nil || b.role.Replica(),
 		Replica: b.role.Replica, Master: b.role.TrustedMaster, Client: b.outgoing, Audit: audit.New(b.deps.Logger), Logger: logger,
 	}
 	if b.authority != nil {

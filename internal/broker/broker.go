@@ -63,6 +63,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/messaging/produce"
 	"github.com/quorate/quorate/internal/broker/messaging/pull"
 	"github.com/quorate/quorate/internal/broker/messaging/unread"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/broker/operate/liveconfig"
 	"github.com/quorate/quorate/internal/broker/operate/loglevel"
 	"github.com/quorate/quorate/internal/broker/operate/mirrortarget"
@@ -131,7 +132,7 @@ type Broker struct {
 	lostTail *losttail.Detector
 
 	store        *store.Store
-	messages     *archive.Store // store, continued into the archive
+	messages     *visible.Store // store, continued into the archive, without hidden messages
 	tier         *tier.Tier
 	journals     journals
 	topics       *topic.Table
@@ -477,7 +478,7 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 		Progress: pulledOffsets{b.offsets, b}, Queues: b.messages, Log: b.messages, Meter: b.meter,
 		Replica: b.role.Replica, MasterAlive: b.role.MasterAlive, Missing: missing, Whole: whole, Leads: leads, StillLeads: b.stillLeads(),
 		Quotas: b.quotas, Logical: b.logical, Rewinds: b.rewinds, BrokerName: b.cfg.Identity.Name, Logger: b.component("pull"),
-		Moved: b.reportMoves, Rebalances: b.rebalances,
+		Moved: b.reportMoves, Aged: b.reportAged, Rebalances: b.rebalances,
 	})
 	return nil
 }

@@ -234,7 +234,10 @@ func (b deletions) AwaitGroup(ctx context.Context, name string) error {
 func (b deletions) Applied() (int64, error) { return b.deleting.Applied() }
 
 // Apply implements deletion.Metadata.
-func (b deletions) Apply(ctx context.Context, r deletion.Record, end int64) error {
+func (b deletions) Apply(ctx context.Context, r deletion.Record, end, millis int64) error {
+	if err := b.applyPurges(r, end, millis); err != nil {
+		return err
+	}
 	if err := b.topics.Recreate(r.Created, end); err != nil {
 		return err
 	}

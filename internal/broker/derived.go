@@ -94,6 +94,7 @@ func (b *Broker) derivedStates() []derived {
 		b.lockState(),
 		b.endState(),
 		b.tierState(),
+		b.hidingState(),
 		b.mirrorState(),
 	}
 }

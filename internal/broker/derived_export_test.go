@@ -1,5 +1,10 @@
 package broker
 
+import (
+	"maps"
+	"slices"
+)
+
 // DerivedStateNames returns the names in derivedStates.
 func DerivedStateNames() (names []string) {
 	for _, d := range new(Broker).derivedStates() {
@@ -18,3 +23,5 @@ func BackedUpFileNames() (names []string) {
 
 // Needed is the CommitLog offset after which replication lets no empty replica start.
 func (b *Broker) Needed() int64 { return followedLog{b.store, b}.Needed() }
+
+func (b *Broker) PurgedTopics() []string { return slices.Sorted(maps.Keys(b.topics.Snapshot().Purged)) }

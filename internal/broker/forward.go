@@ -20,7 +20,7 @@ func (b *Broker) forwardChanges(routes []remoting.Route) []remoting.Route {
 			protocol.CodeUpdateAndCreateSubscriptionGroup, protocol.CodeUpdateAndCreateSubscriptionGroupList,
 			protocol.CodeUpdateAndGetGroupForbidden, protocol.CodeSetMessageRequestMode:
 			routes[i] = r.Unless(leasedReplica, b.forwarder("change"))
-		case protocol.CodeDeleteTopicInBroker, protocol.CodeDeleteSubscriptionGroup, protocol.CodeQuorateDeleteOffsets:
+		case protocol.CodeDeleteTopicInBroker, protocol.CodeDeleteSubscriptionGroup, protocol.CodeQuorateDeleteOffsets, protocol.CodeQuoratePurgeTopic:
 			routes[i] = r.Unless(b.role.Replica, b.forwarder("deletion"))
 		}
 	}

@@ -17,7 +17,7 @@ func (b *Broker) openLight(host netip.AddrPort) {
 		Host: host, InvisibleMax: b.cfg.Timer.DelayMax, Now: b.cfg.Store.Now, MayExpire: b.mayExpire, Store: b.store, Archive: b.messages, Writer: b.pipeline, Role: b.role,
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Meter: b.meter, Quotas: b.quotas, Logger: b.component("lmq"),
 		Pops:          func(group, name string, id int32) bool { return b.popping.Pops(group, name, id) },
-		PrepareExpiry: b.prepareExpiry, Moved: b.reportMoves,
+		PrepareExpiry: b.prepareExpiry, Moved: b.reportMoves, Aged: b.reportAged,
 	})
 }
 
@@ -112,7 +112,16 @@ type reportedOffsets struct {
 	broker *Broker
 }
 
+// Query takes hidden messages for consumed, so that they count in no lag.
 func (p reportedOffsets) Query(group, name string, id int32) int64 {
+	committed := p.committed(group, name, id)
+	if hidden := p.broker.messages.HiddenEnd(name, id); hidden > 0 {
+		return max(committed, hidden)
+	}
+	return committed
+}
+
+func (p reportedOffsets) committed(group, name string, id int32) int64 {
 	if !p.broker.light.Serves(name) || p.Engine.Pops(group, name, id) {
 		return p.Lag.Query(group, name, id)
 	}

@@ -17,7 +17,7 @@ func (b *Broker) openPop(host netip.AddrPort) {
 		Cluster: b.cfg.Identity.Cluster, Broker: b.cfg.Identity.Name, Host: host, InvisibleMax: b.cfg.Timer.DelayMax,
 		Store: b.store, Archive: b.messages, Writer: b.pipeline, Role: b.role, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Clients: b.clients,
 		Modes: b.modes, Meter: b.meter, Parked: b.parked, Wheel: b.timers, Quotas: b.quotas, FirstStarts: b.firstStarts, Light: b.light, Logger: b.component("pop"),
-		Refusal: b.mirror.Refusal,
+		Refusal: b.mirror.Refusal, Aged: b.reportAged,
 	})
 }
 
@@ -103,6 +103,7 @@ func (b popCleanup) removeAll(names []string, remove func(string) error) error {
 // ForgetTopic applies the master's deletion of a topic to a replica's statistics and request modes.
 func (b popCleanup) ForgetTopic(name string) {
 	b.meter.ForgetTopic(name)
+	b.messages.ForgetTopic(name)
 	b.forgetModes(name, "")
 }
 

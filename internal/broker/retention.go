@@ -38,7 +38,9 @@ type losses struct {
 	total map[string]int64
 
 	read   atomic.Bool  // the file that was kept or released last holds nothing unread
-	unread atomic.Int64 // deleted messages that some consumer had not read
+	unread atomic.Int64 // deleted or aged messages that some consumer had not read
+
+	agedReported atomic.Int64 // Unix milliseconds of the last event about aged ones
 }
 
 // release is store.Config.Release. Snapshots come first, so that nothing is copied for a file that stays.

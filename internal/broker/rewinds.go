@@ -123,7 +123,7 @@ func (b rewindBroker) QueueEnd(topic string, id int32, at rewind.Loss, mayBlock 
 	case at.Diverged:
 		at.Time = b.messages.TimeBefore(topic, at.LogEnd)
 	}
-	archived, err := b.messages.OffsetByTime(topic, id, at.Time, false)
+	archived, err := b.tier.Archive.OffsetByTime(topic, id, at.Time, false)
 	return min(end, archived), err
 }
 

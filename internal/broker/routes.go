@@ -36,7 +36,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.peers.Routes(),
 		b.repair.Routes(),
 		b.parked.Routes(b.store),
-		{remoting.Handle(remoting.Admin, deletions{b}.deleteOffsets)},
+		{remoting.Handle(remoting.Admin, deletions{b}.deleteOffsets), remoting.Handle(remoting.Admin, deletions{b}.purge)},
 		(&offset.Handlers{
 			Table: b.offsets, Queues: b.statistics(), Names: names{b.topics, b.groups}, Online: b.consumers,
 			ServerSideReset: b.pulling.ServerSideReset, BrokerName: name, Logger: b.component("offset"),

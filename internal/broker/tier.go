@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/paging"
 	"github.com/quorate/quorate/internal/broker/core/sendgate"
 	"github.com/quorate/quorate/internal/broker/core/write"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/ha"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
@@ -34,7 +35,8 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 	if err != nil {
 		return err
 	}
-	if b.messages = b.tier.Archive; !static || b.cfg.Replication.Role == config.Slave || !b.cfg.Tier.On() {
+	b.messages = visible.New(b.tier.Archive, b.topics, b.clock, b.component("hiding"))
+	if !static || b.cfg.Replication.Role == config.Slave || !b.cfg.Tier.On() {
 		return nil
 	}
 	b.tier.CheckReplaced()
@@ -45,7 +47,7 @@ func (b *Broker) openTier(host netip.AddrPort) (err error) {
 }
 
 // statistics is the store for reports, which do not fail with the bucket.
-func (b *Broker) statistics() archive.Statistics { return archive.Statistics{Store: b.messages} }
+func (b *Broker) statistics() visible.Statistics { return visible.Statistics{Store: b.messages} }
 
 // archivedQueues assumes that the archive has every message, for decisions that precede the tier's start.
 type archivedQueues struct{ *store.Store }

@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"github.com/quorate/quorate/internal/broker/backup/archive"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	system "github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
@@ -13,7 +14,7 @@ import (
 
 // topicQueues is the store as the topic handlers see it.
 type topicQueues struct {
-	archive.Statistics
+	visible.Statistics
 	broker *Broker
 }
 

@@ -5,6 +5,7 @@
 //
 //   - names has the system topics, and the rules for the names of topics and consumer groups.
 //   - filter selects messages by tag or by an expression, which sql92 compiles.
+//   - hiding says which stored messages a deletion, a purge or a maximum age hides.
 //   - inflate decompresses bodies, and jumphash maps FIFO groups to queues.
 package message
 

@@ -9,6 +9,7 @@ const (
 	WaitStoreMsgOK       = "WAIT"
 	DelayTimeLevel       = "DELAY"
 	RetryTopic           = "RETRY_TOPIC"
+	OriginGroup          = "ORIGIN_GROUP" // the consumer group of a POP retry
 	RealTopic            = "REAL_TOPIC"
 	RealQueueID          = "REAL_QID"
 	TransactionPrepared  = "TRAN_MSG"

@@ -206,6 +206,7 @@ func clusterTypes() []RequestType {
 		{Request: &ListResentRequest{}, ResponseBody: &ResentList{}},
 		{Request: &MarkResentRequest{}},
 		{Request: &DeleteOffsetsRequest{}, ResponseBody: &DeletedOffsets{}},
+		{Request: &PurgeTopicRequest{}},
 	}
 }
 

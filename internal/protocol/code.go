@@ -214,6 +214,7 @@ const (
 	CodeQuorateMarkResent RequestCode = 29151
 
 	CodeQuorateDeleteOffsets RequestCode = 29155
+	CodeQuoratePurgeTopic    RequestCode = 29156
 
 	CodeQuorateListOpenPorts RequestCode = 29070
 

@@ -221,6 +221,7 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateMarkResent: "QUORATE_MARK_RESENT",
 
 	CodeQuorateDeleteOffsets: "QUORATE_DELETE_OFFSETS",
+	CodeQuoratePurgeTopic:    "QUORATE_PURGE_TOPIC",
 
 	CodeQuorateListOpenPorts: "QUORATE_LIST_OPEN_PORTS",
 

@@ -66,6 +66,8 @@ type GetResult struct {
 	SuggestFromReplica bool
 	// Expired means that retention deleted records during the read, which NextBegin may have passed.
 	Expired bool
+	// Aged counts the offsets before NextBegin that a layer above the store has skipped, because they exceed the topic's maximum age.
+	Aged int64
 }
 
 // Release gives back all views. It may be called again, and on a zero result.

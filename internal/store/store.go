@@ -304,6 +304,12 @@ func (s *Store) QueueBounds(topic string, queueID int32) (minOffset, maxOffset i
 	return minOffset, maxOffset
 }
 
+// QueueEnd is the max offset of QueueBounds.
+func (s *Store) QueueEnd(topic string, queueID int32) int64 {
+	_, end := s.QueueBounds(topic, queueID)
+	return end
+}
+
 // ReadQueueBounds is QueueBounds for callers that must not take an unreadable LMQ for a deleted one.
 func (s *Store) ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, err error) {
 	q, err := s.reader(topic, queueID)

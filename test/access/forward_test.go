@@ -23,7 +23,7 @@ func TestReplicaForwardsChangesWithOnlyTheCallersRights(t *testing.T) {
 	for _, code := range []protocol.RequestCode{
 		protocol.CodeUpdateAndCreateTopic, protocol.CodeUpdateAndCreateTopicList, protocol.CodeUpdateAndCreateSubscriptionGroup,
 		protocol.CodeUpdateAndCreateSubscriptionGroupList, protocol.CodeUpdateAndGetGroupForbidden, protocol.CodeSetMessageRequestMode,
-		protocol.CodeQuorateDeleteOffsets, protocol.CodeDeleteSubscriptionGroup, protocol.CodeDeleteTopicInBroker,
+		protocol.CodeQuorateDeleteOffsets, protocol.CodeQuoratePurgeTopic, protocol.CodeDeleteSubscriptionGroup, protocol.CodeDeleteTopicInBroker,
 	} {
 		before, named := state(root), "request="+code.String()+" "
 		require.Equal(t, unauthenticated, outcome(client.as("").invoke(request(code))), code)

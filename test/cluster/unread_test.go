@@ -344,7 +344,9 @@ func (w *ward) age(d time.Duration) {
 // TestFullDiskKeepsOnlyWhatIsUnread lets other files fill every disk, at a master that has not itself served the consumers.
 func TestFullDiskKeepsOnlyWhatIsUnread(t *testing.T) {
 	keys := smallFilesWith(cluster.Keys{"enableLmq": "true", "enableMultiDispatch": "true", "traceTopicEnable": "true", "cleanResourceInterval": "1000"})
-	for name, c := range unreadCases() {
+	cases := unreadCases()
+	maps.Insert(cases, maps.All(hiddenCases()))
+	for name, c := range cases {
 		test := func(t *testing.T, w *ward) {
 			w.readT()
 			c.prepare(w)

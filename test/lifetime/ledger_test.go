@@ -36,7 +36,8 @@ type entry struct {
 	skew time.Duration // the most that two clocks differed by while it was pending
 
 	void    string // why it must never be delivered
-	deleted bool   // with its topic; a deposed master may still serve it
+	deleted bool   // with its topic, or by a full purge; a deposed master may still serve it
+	purged  bool   // by its time, which does not hide a later retry
 	excuse  string // the operation that may have removed it
 	tallied bool   // an audit has counted it
 
@@ -183,6 +184,9 @@ func (l *ledger) receive(group string, r *message.Record) *entry {
 	}
 	if string(r.Topic) != e.topic || r.ReconsumeTimes > 0 || r.Properties.Get(message.PopCheckpoint) != "" { // a retry
 		return e
+	}
+	if e.purged && !l.auditing.IsZero() {
+		l.violate("a purge stays in effect", "%s received %s", group, e)
 	}
 	l.occupy(e, slot{e.topic, r.QueueID, r.QueueOffset})
 	if !e.stored[r.PhysicalOffset] && len(e.stored) > 0 {

@@ -42,6 +42,9 @@ var mutants = map[string]edit{
 	"copy of lite positions":  {lightScanFile, "return take(Change{Kind: SetPosition,", "return true || take(Change{Kind: SetPosition,"},
 	"copy of lite heads":      {lightScanFile, "return take(Change{Kind: SetEnd,", "return true || take(Change{Kind: SetEnd,"},
 
+	"purge hides":           {"internal/broker/topic/purged.go", "return t.state.Purged[name], maxAge", "return p, maxAge"},
+	"purge spares the rest": {"internal/broker/purge.go", "case p != nil && p.Before > 0:", "case p != nil && p.Before < 0:"},
+
 	"copy of quotas":            {"internal/broker/states.go", "table: &metasync.Source{Request: &protocol.ListQuotasRequest{}, Paged: true, Optional: true, Table: b.quotas},", ""},
 	"replicated quota change":   {"internal/broker/access/quota/handlers.go", "return old, changed, h.Master.Replicate(ctx, false)", "return old, changed, nil"},
 	"copy of the scaling state": {"internal/broker/operate/scaling/keeper.go", "return nil, k.commit(&status.State)", "return nil, nil"},

@@ -21,6 +21,7 @@ const (
 	retryExpired       = "its retry expired"
 	forcedWhilePending = "pending during forced deletion"
 	topicDeleted       = "its topic was deleted"
+	topicPurged        = "its topic was purged, or had a maximum age"
 	recallUnknown      = "the outcome of its recall is unknown"
 	recalledUnderSkew  = "sent again after a recall while clocks differed"
 	// ownRules marks the messages of lite and static topics, which have their own checks and are not counted.

@@ -76,12 +76,12 @@ func TestTableLargerThanAFrameIsRegisteredAndPaged(t *testing.T) {
 	})
 }
 
-// withTopics starts a broker that has this many topics, and a quarter as many consumer groups.
+// withTopics starts a broker that has this many topics with a maximum age, and a quarter as many consumer groups.
 func withTopics(t *testing.T, count int, keys map[string]string) *cluster {
 	t.Helper()
 	topics, groups := []byte(`{"topicConfigTable":{"first":{}`), []byte(`{"subscriptionGroupTable":{"first":{}`)
 	for i := range count {
-		if topics = fmt.Appendf(topics, `,"topic%d":{"readQueueNums":8,"writeQueueNums":8}`, i); i%4 == 0 {
+		if topics = fmt.Appendf(topics, `,"topic%d":{"readQueueNums":8,"writeQueueNums":8,"attributes":{"quorate.max.age.ms":"60000"}}`, i); i%4 == 0 {
 			groups = fmt.Appendf(groups, `,"group%d":{}`, i)
 		}
 	}

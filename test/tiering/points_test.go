@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
+	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/testkit/membucket"
 	"github.com/quorate/quorate/test/cluster"
 )
@@ -406,5 +407,29 @@ func TestRestoringIntoAStaticTopicKeepsLogicalQueues(t *testing.T) {
 			_, records := s.pullAt(c.owner, c.target, 1, c.offset, "*")
 			require.Equal(t, []string{"m"}, idsOf(records), c.target)
 		}
+	})
+}
+
+func TestARestorePointDecidesWhatAPurgeHides(t *testing.T) {
+	fakeTime(t, func(t *testing.T, rig *cluster.Cluster) {
+		s := controlled(rig, points())
+		s.putTopic("T", 1, "+reserve.time=720")
+		purge := func() {
+			require.NoError(t, s.admin.PurgeTopic(t.Context(), s.master.Addr(), protocol.PurgeTopicRequest{Topic: "T"}))
+		}
+		s.sendMany("T", "purged", 70)
+		s.expire()
+		s.sendMany("T", "purged too", 5)
+		purge()
+		ids := s.sendMany("T", "kept", 10)
+		s.age(0)
+		before := time.Now()
+
+		time.Sleep(2 * time.Second)
+		purge()
+		s.age(2 * time.Hour)
+		s.resend(backupadmin.Resend{Topic: "T", Target: "copy"}, before)
+		require.Equal(t, ids, s.read("copy", 0))
+		require.Zero(t, s.resend(backupadmin.Resend{Topic: "T", Target: "T", DryRun: true}, time.Time{}))
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/base/lifecycle"
 	"github.com/quorate/quorate/internal/client"
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
@@ -100,30 +101,31 @@ func (r *Resend) Run(ctx context.Context, objects bucket.Bucket, o backupformat.
 	return report, err
 }
 
-func (s *resending) Begin(report backupformat.Report) (topic string, deletedAt int64, err error) {
+func (s *resending) Begin(report backupformat.Report) (topic string, start hiding.Start, err error) {
 	var table struct {
-		Topics  map[string]storedTopic `json:"topicConfigTable"`
-		Deleted map[string]int64       `json:"deletedTopics"`
+		Topics  map[string]storedTopic  `json:"topicConfigTable"`
+		Deleted map[string]int64        `json:"deletedTopics"`
+		Purged  map[string]hiding.Purge `json:"purgedTopics"`
 	}
 	if err := json.Unmarshal(report.Files["config/topics.json"], &table); err != nil {
-		return "", 0, fmt.Errorf("read the backup's topics: %w", err)
+		return "", start, fmt.Errorf("read the backup's topics: %w", err)
 	}
 	config, found := table.Topics[s.Topic]
 	switch {
 	case !found:
-		return "", 0, fmt.Errorf("%s has no topic %q; choose an earlier restore point from quorate backup ls with --at", report.Manifest, s.Topic)
+		return "", start, fmt.Errorf("%s has no topic %q; choose an earlier restore point from quorate backup ls with --at", report.Manifest, s.Topic)
 	case names.Is(s.Topic, names.System) || names.Is(s.Target, names.System):
-		return "", 0, errors.New("a system topic cannot be restored on its own; restore the whole replica group")
+		return "", start, errors.New("a system topic cannot be restored on its own; restore the whole replica group")
 	}
 	if s.master, err = s.Master(s.ctx); err != nil {
-		return "", 0, err
+		return "", start, err
 	}
 	if err := s.findOwners(config); err != nil {
-		return "", 0, err
+		return "", start, err
 	}
 	_, addr, err := s.destination(0)
 	if err != nil {
-		return "", 0, err
+		return "", start, err
 	}
 	target, err := s.Admin.TopicConfig(s.ctx, addr, s.Target)
 	exists, warnings := len(s.owners) > 0 || !admin.Is(err, protocol.TopicNotExist), []string(nil)
@@ -132,7 +134,7 @@ func (s *resending) Begin(report backupformat.Report) (topic string, deletedAt i
 			warnings, err = s.compare(config, target, table.Deleted[s.Target])
 		}
 		if err != nil {
-			return "", 0, err
+			return "", start, err
 		}
 	}
 	if !exists && s.Sent > 0 {
@@ -148,7 +150,9 @@ func (s *resending) Begin(report backupformat.Report) (topic string, deletedAt i
 	default:
 		err = s.prepareTarget(target)
 	}
-	return s.Topic, table.Deleted[s.Topic], err
+	start = hiding.StartAt(table.Purged[s.Topic], hiding.MaxAge(config.Attributes), report.BackupTime)
+	start.Offset = max(start.Offset, table.Deleted[s.Topic])
+	return s.Topic, start, err
 }
 
 // compare returns the warnings about a target that exists.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/admin"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 )
@@ -103,7 +104,7 @@ func CheckRetention(ctx context.Context, a *admin.Client, changes []TopicChange,
 	return a.CheckRetention(ctx, addrs, hours)
 }
 
-// inherit gives a new topic the order mark, the lite or priority type and the longest retention that it has on other replica groups,
+// inherit gives a new topic the order mark, the lite or priority type, a maximum age and the longest retention that it has on other replica groups,
 // unless the request says otherwise. A replica group that does not respond passes nothing on.
 func (r *TopicRequest) inherit(ctx context.Context, a *admin.Client, fresh *protocol.TopicConfig) error {
 	route, _ := a.Route(ctx, r.Name) // empty for a topic that no replica group has
@@ -120,14 +121,16 @@ func (r *TopicRequest) inherit(ctx context.Context, a *admin.Client, fresh *prot
 		}
 		fresh.Order, longest = fresh.Order || other.Order, max(longest, admin.RetentionHours(other.Attributes))
 		r.inheritType(other.Attributes)
+		if age := hiding.MaxAge(other.Attributes); age > 0 && !strings.Contains(r.Attributes, hiding.MaxAgeAttribute) {
+			r.Attributes = WithAttribute(r.Attributes, admin.MaxAgeChange(age))
+		}
 	}
-	switch hours, given := ChangedRetention(r.Attributes); {
-	case !given && longest > 0:
+	if _, given := ChangedRetention(r.Attributes); !given && longest > 0 {
 		r.Attributes = WithAttribute(r.Attributes, admin.RetentionChange(longest))
-	case given && hours == 0: // a new topic has no attribute to remove
-		removal := func(change string) bool { return change == admin.RetentionChange(0) }
-		r.Attributes = strings.Join(slices.DeleteFunc(strings.Split(r.Attributes, ","), removal), ",")
 	}
+	// A new topic has no attribute to remove.
+	removal := func(change string) bool { return change == admin.RetentionChange(0) || change == admin.MaxAgeChange(0) }
+	r.Attributes = strings.Join(slices.DeleteFunc(strings.Split(r.Attributes, ","), removal), ",")
 	return nil
 }
 
@@ -141,6 +144,8 @@ func (r *TopicRequest) conflict(have protocol.TopicConfig, attributes string) st
 		return "another type or number of queues"
 	case admin.RetentionHours(have.Attributes) != admin.RetentionHours(want.Attributes):
 		return "another retention"
+	case hiding.MaxAge(have.Attributes) != hiding.MaxAge(want.Attributes):
+		return "another max-age"
 	}
 	return ""
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/admin"
 	"github.com/quorate/quorate/internal/conf/units"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/protocol"
 )
 
@@ -54,6 +55,18 @@ func ParseRetention(text string) (int64, error) {
 		return 0, fmt.Errorf("use whole days or hours, such as 30d or 36h, from 1h to %dh; or default", admin.RetentionHoursMax)
 	}
 	return int64(d / time.Hour), nil
+}
+
+// ParseMaxAge returns 0 for "none".
+func ParseMaxAge(text string) (time.Duration, error) {
+	if text == "none" {
+		return 0, nil
+	}
+	d, err := units.ParseDuration(text)
+	if err != nil || d < hiding.MaxAgeMin || d > hiding.MaxAgeMax || d%time.Millisecond != 0 {
+		return 0, fmt.Errorf("use a duration such as 90s, 1h or 7d, from 1s to %dd; or none", hiding.MaxAgeMax/(24*time.Hour))
+	}
+	return d, nil
 }
 
 // ParsePerm returns the read and write bits.

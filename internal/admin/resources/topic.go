@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/admin"
 	"github.com/quorate/quorate/internal/admin/metachange"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 )
@@ -94,6 +95,11 @@ func topicKeys() []key[topic] {
 			liteExpiryText, positive(metachange.ParseLiteExpiry)),
 		attributeKey("retention", "How long the archive keeps messages, such as 30d or 36h; needs tieredStoreUrl", object{"type": "string"},
 			admin.RetentionAttribute, retentionText, positive(metachange.ParseRetention)),
+		attributeKey("max-age", "Hides older messages from consumers, such as 1h or 7d; it frees no disk space", object{"type": "string"},
+			hiding.MaxAgeAttribute, func(t topic) string { return admin.MaxAgeText(t.Attributes) }, positive(func(text string) (int64, error) {
+				age, err := metachange.ParseMaxAge(text)
+				return age.Milliseconds(), err
+			})),
 	}
 }
 
@@ -232,6 +238,9 @@ func topicRisks(before, after topic) (risks []string) {
 	}
 	if from, to := liteExpiry(before), liteExpiry(after); to > 0 && (from == 0 || to < from) {
 		risks = append(risks, "lite topics that have been idle for "+liteExpiryText(after)+" are deleted with their messages")
+	}
+	if admin.LowersMaxAge(before.Attributes, after.Attributes) {
+		risks = append(risks, "consumers skip the messages that are older than "+admin.MaxAgeText(after.Attributes))
 	}
 	return risks
 }

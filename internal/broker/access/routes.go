@@ -97,6 +97,7 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeUpdateAndCreateSubscriptionGroup:     change(body(newGroup)),
 	protocol.CodeUpdateAndCreateSubscriptionGroupList: change(body(newGroups)),
 	protocol.CodeDeleteSubscriptionGroup:              change(group("groupName", acl.Delete)),
+	protocol.CodeQuoratePurgeTopic:                    change(topic("topic", acl.Delete)),
 	protocol.CodeQuorateDeleteOffsets:                 change(group("group", acl.Delete)),
 	protocol.CodeSetMessageRequestMode:                change(body(requestMode)),
 	protocol.CodeInvokeBrokerToResetOffset:            change(topic("topic", acl.Update), group("group", acl.Update)),

@@ -14,7 +14,7 @@
 //   - feature withholds a kind of record while a replica runs a release that cannot read it.
 //   - changelog orders a metadata table by its last changes, and paging divides it into responses.
 //
-// A state reads its own records from the local store, and consumers' messages through archive.Store. Its system topic is a row in
+// A state reads its own records from the local store, and consumers' messages through visible.Store. Its system topic is a row in
 // internal/message/names. If the previous release cannot read its records, it needs a feature.Name that is listed in
 // feature.Supported. Its entry in internal/broker/states.go also says what a replica fetches, which files a backup has, and what
 // runtime information operators see.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/fastjson"
 	"github.com/quorate/quorate/internal/broker/core/changelog"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/protocol"
 )
 
@@ -14,6 +15,7 @@ type told struct {
 	DataVersion protocol.DataVersion    `json:"dataVersion"`
 	Topics      map[string]fastjson.Raw `json:"topicConfigTable"`
 	Deleted     map[string]int64        `json:"deletedTopics"`
+	Purged      map[string]hiding.Purge `json:"purgedTopics"`
 	Span        *changelog.Span         `json:"quorateSpan"` // nil: the whole table
 	Mappings    map[string]fastjson.Raw `json:"topicQueueMappingDetailMap"`
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 )
 
@@ -27,7 +28,7 @@ type attribute struct {
 	immutable bool
 	text      bool              // any value is allowed
 	values    []string          // allowed values; empty: a whole number
-	most      int64             // unless 0, the number is from -1 to this
+	min, max  int64             // the bounds of the number, unless max is 0
 	unserved  map[string]string // by value, the unsupported feature that it needs
 }
 
@@ -37,7 +38,9 @@ var attributes = map[string]attribute{
 	attrMessageType:   {values: []string{"UNSPECIFIED", "NORMAL", "FIFO", "DELAY", "TRANSACTION", "PRIORITY", "LITE", "MIXED"}},
 	attrReserveTime:   {},
 	attrNamespace:     {text: true},
-	names.LiteExpiry:  {most: liteExpiryMax},
+	names.LiteExpiry:  {min: -1, max: liteExpiryMax},
+
+	hiding.MaxAgeAttribute: {min: hiding.MaxAgeMin.Milliseconds(), max: hiding.MaxAgeMax.Milliseconds()},
 }
 
 // Prioritized reports whether the topic's queues are priority levels.
@@ -112,8 +115,8 @@ func (a attribute) check(key, value string) error {
 		if err != nil {
 			return fmt.Errorf("topic: attribute %s must be an integer, not %q", key, value)
 		}
-		if a.most != 0 && (n < -1 || n > a.most) {
-			return fmt.Errorf("topic: attribute %s must be from -1 to %d, not %d", key, a.most, n)
+		if a.max != 0 && (n < a.min || n > a.max) {
+			return fmt.Errorf("topic: attribute %s must be from %d to %d, not %d", key, a.min, a.max, n)
 		}
 	}
 	return nil

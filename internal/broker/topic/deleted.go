@@ -97,10 +97,11 @@ func (c *Copy) Cursor() string {
 // Behind reports whether the last Copy.Adopt left something for the next, such as a deletion that the log has not reached.
 func (t *Table) Behind() bool { return t.behind.Load() }
 
-// deleteAll applies the master's deletions. It updates the table last, so that an interrupted deletion is repeated.
+// deleteAll applies the master's deletions and purges. It updates the table last, so that an interrupted deletion is repeated.
 func (c *Copy) deleteAll(d *told) (waiting bool, failed error) {
 	e := c.Table.begin()
 	e.adopted = true
+	waiting = c.adoptPurges(e, d)
 	for name, end := range d.Deleted {
 		done, known := e.deleted.Lookup(name)
 		again := e.topics.Get(name) != nil && d.Topics[name] == nil // made and deleted once more, with nothing written between
@@ -122,7 +123,7 @@ func (c *Copy) deleteAll(d *told) (waiting bool, failed error) {
 		e.topics.Delete(name)
 	}
 	if len(e.deleted.Keys()) == 0 {
-		return waiting, failed
+		return waiting, errors.Join(failed, c.Table.commit(e))
 	}
 	err := c.Progress.Persist()
 	if err == nil {

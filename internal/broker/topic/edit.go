@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/core/changelog"
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/store/journal"
 )
@@ -15,6 +16,7 @@ import (
 type edit struct {
 	topics   *journal.Edit[*Config]
 	deleted  *journal.Edit[int64]
+	purged   *journal.Edit[hiding.Purge]
 	version  protocol.DataVersion
 	adopted  bool // the change comes from the master
 	replayed bool // the change comes from the CommitLog
@@ -37,26 +39,29 @@ func (e *edit) ensure(cs []Config) {
 }
 
 func (e *edit) apply(s *Snapshot) *Snapshot {
-	s.Version, s.Topics, s.Deleted = e.version, e.topics.Apply(s.Topics), e.deleted.Apply(s.Deleted)
+	s.Version, s.Topics, s.Deleted, s.Purged = e.version, e.topics.Apply(s.Topics), e.deleted.Apply(s.Deleted), e.purged.Apply(s.Purged)
 	return s
 }
 
 func (s *Snapshot) clone() *Snapshot {
-	return &Snapshot{Version: s.Version, Topics: maps.Clone(s.Topics), Deleted: maps.Clone(s.Deleted), Change: s.Change}
+	return &Snapshot{Version: s.Version, Topics: maps.Clone(s.Topics), Deleted: maps.Clone(s.Deleted), Purged: maps.Clone(s.Purged), Change: s.Change}
 }
 
 func (s *Snapshot) mentions(name string) bool {
 	_, deleted := s.Deleted[name]
-	return deleted || s.Topics[name] != nil
+	return deleted || s.Topics[name] != nil || s.Purged[name].End > 0
 }
 
 // size bounds the length of a topic in a response.
 func (s *Snapshot) size(name string) int {
-	c := s.Topics[name]
-	if c == nil || c.Mapping != nil {
-		return paging.Size(name, c)
+	c, purged := s.Topics[name], 0
+	if p, ok := s.Purged[name]; ok {
+		purged = paging.Size(name, p)
 	}
-	return paging.SizeBound(2*len(name)+len(c.FilterType), c.Attributes)
+	if c == nil || c.Mapping != nil {
+		return paging.Size(name, c) + purged
+	}
+	return paging.SizeBound(2*len(name)+len(c.FilterType), c.Attributes) + purged
 }
 
 // Snapshot returns the table as it is now. The first call after a change copies the table.
@@ -88,7 +93,9 @@ func (t *Table) page(cursor string) (*Snapshot, *changelog.Span) {
 }
 
 func (s *Snapshot) pick(names []string) *Snapshot {
-	return &Snapshot{Version: s.Version, Topics: paging.Pick(s.Topics, names), Deleted: paging.Pick(s.Deleted, names), Change: s.Change}
+	return &Snapshot{
+		Version: s.Version, Topics: paging.Pick(s.Topics, names), Deleted: paging.Pick(s.Deleted, names), Purged: paging.Pick(s.Purged, names), Change: s.Change,
+	}
 }
 
 // change commits what fn edits, or nothing if fn fails.
@@ -106,13 +113,13 @@ func (t *Table) change(fn func(e *edit) error) error {
 func (t *Table) begin() *edit {
 	return &edit{
 		topics: journal.NewEdit("topicConfigTable", t.state.Topics), deleted: journal.NewEdit("deletedTopics", t.state.Deleted),
-		version: t.state.Version.Next(t.now()),
+		purged: journal.NewEdit("purgedTopics", t.state.Purged), version: t.state.Version.Next(t.now()),
 	}
 }
 
 func (t *Table) commit(e *edit) error {
 	e.deleted.Trim(deletedMax, cmp.Compare[int64])
-	names := append(e.topics.Keys(), e.deleted.Keys()...)
+	names := slices.Concat(e.topics.Keys(), e.deleted.Keys(), e.purged.Keys())
 	if len(names) == 0 {
 		return nil
 	}
@@ -123,7 +130,7 @@ func (t *Table) commit(e *edit) error {
 		return err
 	}
 	err := journal.Commit(t.files, journal.Change{
-		Version: e.version, Sections: []journal.Section{e.topics, e.deleted},
+		Version: e.version, Sections: []journal.Section{e.topics, e.deleted, e.purged},
 		Save: func(files journal.Files) error { return save(files, e.apply(t.Snapshot().clone())) },
 	})
 	if err != nil {
@@ -137,6 +144,7 @@ func (t *Table) commit(e *edit) error {
 	e.apply(t.state).Change++
 	t.log.Add(t.state.Change, names)
 	t.snapshot.Store(nil)
+	t.noteHiding(names)
 	t.mu.Unlock()
 	if len(e.deleted.Keys()) > 0 || slices.ContainsFunc(names, t.state.marked) {
 		t.publishDeleted()

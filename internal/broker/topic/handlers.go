@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/logread"
 	"github.com/quorate/quorate/internal/broker/core/meter"
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/protocol/static"
@@ -171,6 +172,9 @@ func (h *Handlers) wish(ctx context.Context, cs []Config, hideUnread bool) error
 			if err := h.Log.AwaitTopic(ctx, cs[i].Name); err != nil {
 				return err
 			}
+			if err := h.checkMaxAge(&cs[i]); err != nil {
+				return err
+			}
 		}
 		if old := h.Table.Get(cs[i].Name); old != nil && cs[i].ReadQueues < old.ReadQueues && h.Backlogs != nil && !hideUnread {
 			shrinks = append(shrinks, shrink{before: old, after: &cs[i]})
@@ -319,6 +323,7 @@ type tableBody struct {
 	MappingDetails map[string]*static.Mapping `json:"topicQueueMappingDetailMap"`
 	MappingInfos   map[string]string          `json:"topicQueueMappingInfoMap"`
 	Deleted        map[string]int64           `json:"deletedTopics,omitempty"` // ours: see Table.Delete
+	Purged         map[string]hiding.Purge    `json:"purgedTopics,omitempty"`  // ours, for replicas
 	Span           *changelog.Span            `json:"quorateSpan"`
 }
 
@@ -356,7 +361,7 @@ func (h *Handlers) page(cursor string) (_ *remoting.Reply, err error) {
 		}
 	}
 	s, span := h.Table.page(cursor)
-	reply, err := span.Reply(tableBody{DataVersion: s.Version, Topics: s.Topics, Deleted: s.Deleted, Span: span})
+	reply, err := span.Reply(tableBody{DataVersion: s.Version, Topics: s.Topics, Deleted: s.Deleted, Purged: s.Purged, Span: span})
 	if err == nil && h.Log != nil {
 		reply.Ext = reply.Ext.Add(changelog.ExtApplied, strconv.FormatInt(applied, 10))
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker/core/tombstone"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 )
 
@@ -17,6 +18,8 @@ type DeletionLog interface {
 	AwaitTopic(ctx context.Context, name string) error
 	// Applied returns a CommitLog offset up to which the topic and group tables reflect every deletion.
 	Applied() (int64, error)
+	// MayHide fails while a replica would ignore a maximum age.
+	MayHide() error
 }
 
 // Recreations is told before deleted topics are created again, and can refuse that.
@@ -109,7 +112,7 @@ func (c *Copy) Apply(name string, end int64) (applied bool, err error) {
 	return true, c.Queues.DeleteTopicBefore(name, end)
 }
 
-// Unmark forgets the deletions after a CommitLog offset. A replica then copies the master's whole table again.
+// Unmark forgets the deletions and purges after a CommitLog offset. A replica then copies the master's whole table again.
 func (t *Table) Unmark(after int64) error {
 	return t.change(func(e *edit) error {
 		for name, end := range t.state.Deleted {
@@ -117,11 +120,16 @@ func (t *Table) Unmark(after int64) error {
 				e.deleted.Delete(name)
 			}
 		}
+		for name, p := range t.state.Purged {
+			if p.End > after {
+				e.purged.Delete(name)
+			}
+		}
 		return nil
 	})
 }
 
-// LowerMarks moves deletions back to where the CommitLog has ended since, so that they cover no later message.
+// LowerMarks moves deletions and purges back to where the CommitLog has ended since, so that they cover no later message.
 func (t *Table) LowerMarks(ends map[string]int64, logEnd int64) error {
 	return t.change(func(e *edit) error {
 		for name, end := range t.state.Deleted {
@@ -133,16 +141,24 @@ func (t *Table) LowerMarks(ends map[string]int64, logEnd int64) error {
 				e.deleted.Set(name, limit)
 			}
 		}
+		for name, p := range t.state.Purged {
+			if p.End > logEnd {
+				e.purged.Set(name, hiding.Purge{End: logEnd, Offset: min(p.Offset, logEnd), Millis: p.Millis})
+			}
+		}
 		return nil
 	})
 }
 
-// LastDeletion returns the highest CommitLog offset of a deletion, or 0.
+// LastDeletion returns the highest CommitLog offset of a deletion or purge, or 0.
 func (t *Table) LastDeletion() (end int64) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for at := range maps.Values(t.state.Deleted) {
 		end = max(end, at)
+	}
+	for p := range maps.Values(t.state.Purged) {
+		end = max(end, p.End)
 	}
 	return end
 }

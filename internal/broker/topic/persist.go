@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/quorate/quorate/internal/base/fastjson"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 )
@@ -12,9 +13,10 @@ import (
 const fileName = "topics.json"
 
 type document struct {
-	DataVersion protocol.DataVersion `json:"dataVersion"`
-	Topics      map[string]*Config   `json:"topicConfigTable"`
-	Deleted     map[string]int64     `json:"deletedTopics,omitempty"` // ours
+	DataVersion protocol.DataVersion    `json:"dataVersion"`
+	Topics      map[string]*Config      `json:"topicConfigTable"`
+	Deleted     map[string]int64        `json:"deletedTopics,omitempty"` // ours
+	Purged      map[string]hiding.Purge `json:"purgedTopics,omitempty"`  // ours
 }
 
 func load(files Files) (*Snapshot, error) {
@@ -27,7 +29,7 @@ func load(files Files) (*Snapshot, error) {
 	if err := fastjson.Unmarshal(content, &d); err != nil {
 		return nil, fmt.Errorf("read %s: %w", fileName, err)
 	}
-	s.Version, s.Deleted = d.DataVersion, d.Deleted
+	s.Version, s.Deleted, s.Purged = d.DataVersion, d.Deleted, d.Purged
 	for name, text := range d.Topics {
 		if len(text) == 0 || string(text) == "null" {
 			continue
@@ -51,7 +53,7 @@ func load(files Files) (*Snapshot, error) {
 func (t *Table) Encoded() ([]byte, error) { return encode(t.Snapshot()) }
 
 func encode(s *Snapshot) ([]byte, error) {
-	return fastjson.MarshalIndent(document{DataVersion: s.Version, Topics: s.Topics, Deleted: s.Deleted})
+	return fastjson.MarshalIndent(document{DataVersion: s.Version, Topics: s.Topics, Deleted: s.Deleted, Purged: s.Purged})
 }
 
 func save(files Files, s *Snapshot) error {

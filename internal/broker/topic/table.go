@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/changelog"
 	"github.com/quorate/quorate/internal/broker/core/paging"
 	"github.com/quorate/quorate/internal/broker/core/tombstone"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/protocol/static"
@@ -115,6 +116,7 @@ type Snapshot struct {
 	Version protocol.DataVersion
 	Topics  map[string]*Config
 	Deleted map[string]int64 // see Table.Delete
+	Purged  map[string]hiding.Purge
 	Change  int64
 }
 
@@ -133,6 +135,7 @@ type Table struct {
 	missing  bool
 	cursor   string // position in the master's change log; guarded by turn
 	behind   atomic.Bool
+	hides    atomic.Bool
 
 	mappingsStale bool // RocketMQ's file may differ from the entries, so the next change writes it; guarded by turn
 
@@ -161,7 +164,9 @@ func Open(settings Settings, live Reloadable, files Files, now func() time.Time)
 		return nil, err
 	}
 	t.state, t.log, t.cursor = s, changelog.New(s.mentions), changelog.Start
-	t.log.Add(0, slices.AppendSeq(slices.Collect(maps.Keys(s.Deleted)), maps.Keys(s.Topics)))
+	all := slices.AppendSeq(slices.AppendSeq(slices.Collect(maps.Keys(s.Deleted)), maps.Keys(s.Purged)), maps.Keys(s.Topics))
+	t.log.Add(0, all)
+	t.noteHiding(all)
 	t.publishDeleted()
 	if err := t.openMappings(); err != nil {
 		return nil, err

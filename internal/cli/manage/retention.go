@@ -1,9 +1,12 @@
 package manage
 
 import (
+	"strings"
+
 	"github.com/quorate/quorate/internal/admin"
 	"github.com/quorate/quorate/internal/admin/metachange"
 	"github.com/quorate/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/message/hiding"
 )
 
 // withRetention adds --retention to the changes of --attributes.
@@ -16,6 +19,18 @@ func withRetention(attributes, retention string) (string, error) {
 		return "", cli.Usagef("--retention and --attributes both change %s; give only one", admin.RetentionAttribute)
 	}
 	return metachange.WithAttribute(attributes, admin.RetentionChange(hours)), nil
+}
+
+// withMaxAge adds --max-age to the changes of --attributes.
+func withMaxAge(attributes, text string) (string, error) {
+	age, err := metachange.ParseMaxAge(text)
+	if err != nil {
+		return "", cli.Usagef("invalid --max-age %q: %w", text, err)
+	}
+	if strings.Contains(attributes, hiding.MaxAgeAttribute) {
+		return "", cli.Usagef("--max-age and --attributes both change %s; give only one", hiding.MaxAgeAttribute)
+	}
+	return metachange.WithAttribute(attributes, admin.MaxAgeChange(age)), nil
 }
 
 func retentionText(hours int64) string {

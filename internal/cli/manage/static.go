@@ -112,7 +112,7 @@ func (c *topicChange) putStatic(ctx context.Context, r *cli.Results, a *admin.Cl
 	if kind := strings.ToLower(c.kind); c.liteExpiry != "" || slices.Contains([]string{"lite", "priority", "delay", "transaction"}, kind) {
 		return cli.Usagef("a static topic does not accept lite, priority, delayed or transactional messages; use an ordinary topic for them")
 	}
-	for _, flag := range []string{"read-queues", "write-queues", "perm", "order", "attributes", "type", "retention"} {
+	for _, flag := range []string{"read-queues", "write-queues", "perm", "order", "attributes", "type", "retention", "max-age"} {
 		if r.Cmd.Flags().Changed(flag) {
 			return cli.Usagef("--%s cannot be combined with the queues of a static topic; set it afterwards with quorate topic update", flag)
 		}

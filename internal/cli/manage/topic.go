@@ -10,12 +10,13 @@ import (
 	"github.com/quorate/quorate/internal/admin"
 	"github.com/quorate/quorate/internal/admin/metachange"
 	"github.com/quorate/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/protocol"
 )
 
 func NewTopicCommand() *cobra.Command {
 	cmd := cli.Noun("topic", "Manage topics",
-		newTopicList(), newTopicShow(), newTopicPut("create"), newTopicPut("update"), newTopicDelete(), newTopicRoute(),
+		newTopicList(), newTopicShow(), newTopicPut("create"), newTopicPut("update"), newTopicDelete(), newTopicPurge(), newTopicRoute(),
 		newTopicStatus(), newTopicPerm(), newTopicSpread(), newTopicMove(), newTopicMapping(), newTopicGroups())
 	cli.AddTargetFlag(cmd)
 	return cmd
@@ -48,7 +49,7 @@ func newTopicShow() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				t, cells, err := newShowTable(r, "broker", "read queues", "write queues", "perm", "order", "attributes", "retention")
+				t, cells, err := newShowTable(r, "broker", "read queues", "write queues", "perm", "order", "attributes", "retention", "max age")
 				if err != nil {
 					return err
 				}
@@ -63,8 +64,11 @@ func newTopicShow() *cobra.Command {
 					}
 					hours := admin.RetentionHours(c.Attributes)
 					kept := effectiveRetention(ctx, cmd, a, admin.Master(b), hours)
-					t.Add(cells(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, metachange.PermText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), kept)...).
-						With(cli.Fields{"perm_bits": c.Perm, "attribute_map": c.Attributes, "retention": retentionText(hours), "retention_hours": cli.OrNull(hours)})
+					t.Add(cells(b.BrokerName, c.ReadQueueNums, c.WriteQueueNums, metachange.PermText(c.Perm), c.Order, cli.OrDash(cli.JoinPairs(c.Attributes)), kept, admin.MaxAgeText(c.Attributes))...).
+						With(cli.Fields{
+							"perm_bits": c.Perm, "attribute_map": c.Attributes, "retention": retentionText(hours), "retention_hours": cli.OrNull(hours),
+							"max_age_millis": cli.OrNull(hiding.MaxAge(c.Attributes).Milliseconds()),
+						})
 				}
 				return t.Print(cmd)
 			})
@@ -82,10 +86,10 @@ func parsePerm(text string) (int32, error) {
 
 // topicChange are the flags of create and update.
 type topicChange struct {
-	queues, read, write, permBits     int32
-	perm, cluster, broker, attributes string
-	retention, kind, liteExpiry       string
-	order, yes, static                bool
+	queues, read, write, permBits       int32
+	perm, cluster, broker, attributes   string
+	retention, maxAge, kind, liteExpiry string
+	order, yes, static                  bool
 }
 
 func newTopicPut(verb string) *cobra.Command {
@@ -93,6 +97,7 @@ func newTopicPut(verb string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: verb + " TOPIC", Short: map[string]string{"create": "Create a topic", "update": "Update a topic"}[verb], Args: cli.Args(1, "TOPIC"),
 		Example: "  quorate topic " + verb + " orders --queues 16\n  quorate topic " + verb + " orders --retention 30d\n" +
+			"  quorate topic " + verb + " prices --max-age 1h\n" +
 			"  quorate topic " + verb + " jobs --type priority --queues 4\n  quorate topic " + verb + " chat --type lite --lite-expiry 7d",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if change.permBits, err = parsePerm(change.perm); err != nil {
@@ -103,6 +108,11 @@ func newTopicPut(verb string) *cobra.Command {
 			}
 			if cmd.Flags().Changed("retention") {
 				if change.attributes, err = withRetention(change.attributes, change.retention); err != nil {
+					return err
+				}
+			}
+			if cmd.Flags().Changed("max-age") {
+				if change.attributes, err = withMaxAge(change.attributes, change.maxAge); err != nil {
 					return err
 				}
 			}
@@ -127,6 +137,7 @@ func newTopicPut(verb string) *cobra.Command {
 	f.StringVar(&change.kind, "type", "", "message type: "+strings.Join(metachange.MessageTypes(), ", ")+"; a priority topic has one level per queue")
 	f.StringVar(&change.liteExpiry, "lite-expiry", "", "delete a lite topic this long after its last message, such as 2h or 7d, or never; brokers wait at least minLiteTTl (15m)")
 	f.StringVar(&change.retention, "retention", "", "how long the archive keeps messages, in days or hours (30d, 36h), or default; needs tieredStoreUrl")
+	f.StringVar(&change.maxAge, "max-age", "", "hide older messages from consumers, such as 1h or 7d, or none; this frees no disk space")
 	f.BoolVarP(&change.yes, "yes", "y", false, "do not ask before a change that hides, deletes or reorders messages")
 	if verb == "create" {
 		f.BoolVar(&change.static, "static", false, "a static topic: --queues in all, which can move between replica groups")
@@ -149,8 +160,14 @@ func (c *topicChange) put(ctx context.Context, r *cli.Results, a *admin.Client, 
 		if retains {
 			result["retention_hours"] = cli.OrNull(hours)
 		}
-		return r.Add(result, "%sd topic %s at %s: %d read and %d write queues, %s%s",
-			verb, topic, change.Addr, t.ReadQueueNums, t.WriteQueueNums, metachange.PermText(t.Perm), cli.Only(retains, ", retention "+retentionText(hours)))
+		age := hiding.MaxAge(t.Attributes)
+		ages := age > 0 || c.maxAge != ""
+		if ages {
+			result["max_age_millis"] = cli.OrNull(age.Milliseconds())
+		}
+		return r.Add(result, "%sd topic %s at %s: %d read and %d write queues, %s%s%s",
+			verb, topic, change.Addr, t.ReadQueueNums, t.WriteQueueNums, metachange.PermText(t.Perm), cli.Only(retains, ", retention "+retentionText(hours)),
+			cli.Only(ages, ", max-age "+admin.MaxAgeText(t.Attributes)))
 	})
 }
 
@@ -193,7 +210,7 @@ func newTopicDelete() *cobra.Command {
 	var cluster string
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "delete TOPIC", Aliases: []string{"rm"}, Short: "Delete a topic and its queues", Args: cli.Args(1, "TOPIC"),
+		Use: "delete TOPIC", Aliases: []string{"rm"}, Short: "Delete a topic with its messages and consumer offsets", Args: cli.Args(1, "TOPIC"),
 		Example: "  quorate topic delete orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cli.WithAdmin(cmd, func(ctx context.Context, a *admin.Client) error {

@@ -32,6 +32,8 @@ func (s *server) topicRoutes() {
 	handle(s, "GET /topics/{topic}/preview", "Preview the creation or update of a topic", view.PreviewTopic)
 	handle(s, "PUT /topics/{topic}", "Update topic", view.UpdateTopic)
 	handle(s, "DELETE /topics/{topic}", "Delete topic", view.DeleteTopic)
+	handle(s, "GET /topics/{topic}/purge", "Preview the purge of a topic", view.PreviewPurge)
+	handle(s, "POST /topics/{topic}/purge", "Purge topic", view.PurgeTopic)
 	handle(s, "GET /topics/{topic}/producers", "List a topic's recent senders", view.Producers)
 	handle(s, "GET /topics/{topic}/messages", "Browse and filter messages", view.Browse)
 	handle(s, "GET /topics/{topic}/next-message", "Find the first message of a queue at or after an offset", view.NextMessage)

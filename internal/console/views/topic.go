@@ -47,6 +47,7 @@ type Route struct {
 	RetentionHours int64      `json:"retentionHours" doc:"How long the archive keeps messages; 0 for the broker's default"`
 	KeptHours      int64      `json:"keptHours" doc:"How long the broker keeps the topic's messages"`
 	KeptBy         string     `json:"keptBy" doc:"The broker key or attribute that sets keptHours; empty if unknown"`
+	MaxAge         string     `json:"maxAge" doc:"The age beyond which messages are hidden, such as 1h, or none"`
 }
 
 // Topic describes one topic.
@@ -72,7 +73,7 @@ func (v *View) Topic(ctx context.Context, in *TopicRef) (TopicDetail, error) {
 			d.Route = append(d.Route, Route{
 				Broker: b.name, Address: b.addr, ReadQueues: c.ReadQueueNums, WriteQueues: c.WriteQueueNums,
 				Readable: c.Perm&protocol.PermRead != 0, Writable: c.Perm&protocol.PermWrite != 0, Attributes: pairs(c.Attributes),
-				RetentionHours: admin.RetentionHours(c.Attributes), KeptHours: kept.Hours, KeptBy: kept.Key,
+				RetentionHours: admin.RetentionHours(c.Attributes), KeptHours: kept.Hours, KeptBy: kept.Key, MaxAge: admin.MaxAgeText(c.Attributes),
 			})
 			var lite map[string]int64
 			if c.Attributes[messageTypeAttribute] == names.LiteMessageType {

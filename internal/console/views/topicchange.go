@@ -31,7 +31,8 @@ type TopicCreation struct {
 		Type    string `json:"type,omitempty" enum:"NORMAL,FIFO,DELAY,TRANSACTION,PRIORITY,LITE"`
 		Cluster string `json:"cluster,omitempty" doc:"Every cluster of the NameServer by default"`
 
-		RetentionHours int64 `json:"retentionHours,omitempty" minimum:"0" maximum:"2000000" doc:"Needs tieredStoreUrl; 0 for the broker's default"`
+		RetentionHours int64  `json:"retentionHours,omitempty" minimum:"0" maximum:"2000000" doc:"Needs tieredStoreUrl; 0 for the broker's default"`
+		MaxAge         string `json:"maxAge,omitempty" maxLength:"32" doc:"Hides older messages, such as 1h or 7d"`
 	}
 }
 
@@ -52,6 +53,7 @@ type TopicChange struct {
 		HideUnread  bool   `json:"hideUnread,omitempty" doc:"Lower the read queues even if that hides unread messages"`
 
 		RetentionHours *int64 `json:"retentionHours,omitempty" minimum:"0" maximum:"2000000" doc:"Unchanged if absent; 0 for the broker's default"`
+		MaxAge         string `json:"maxAge,omitempty" maxLength:"32" doc:"Unchanged if absent; such as 1h or 7d, or none"`
 	}
 }
 
@@ -70,7 +72,8 @@ type TopicPreview struct {
 	Readable    string `query:"readable" enum:"true,false"`
 	Writable    string `query:"writable" enum:"true,false"`
 
-	RetentionHours int64 `query:"retentionHours" minimum:"-1" maximum:"2000000" default:"-1" doc:"Unchanged if absent; 0 for the broker's default"`
+	RetentionHours int64  `query:"retentionHours" minimum:"-1" maximum:"2000000" default:"-1" doc:"Unchanged if absent; 0 for the broker's default"`
+	MaxAge         string `query:"maxAge" maxLength:"32" doc:"Unchanged if absent; such as 1h or 7d, or none"`
 }
 
 // Warnings are the remarks that the commands print for the same change.
@@ -87,11 +90,12 @@ func (v *View) PreviewTopic(ctx context.Context, in *TopicPreview) (Warnings, er
 	if in.Create {
 		var c TopicCreation
 		c.Body.Name, c.Body.Queues, c.Body.Type, c.Body.Cluster, c.Body.RetentionHours = in.Topic, in.Queues, in.Type, in.Cluster, max(in.RetentionHours, 0)
+		c.Body.MaxAge = in.MaxAge
 		plan, err := v.planCreation(ctx, &c)
 		return warningsOf(plan), err
 	}
 	c := TopicChange{TopicRef: in.TopicRef}
-	c.Body.Broker, c.Body.AllBrokers = in.Broker, in.AllBrokers
+	c.Body.Broker, c.Body.AllBrokers, c.Body.MaxAge = in.Broker, in.AllBrokers, in.MaxAge
 	c.Body.ReadQueues, c.Body.WriteQueues = optional(in.ReadQueues, in.ReadQueues > 0), optional(in.WriteQueues, in.WriteQueues > 0)
 	c.Body.Readable, c.Body.Writable = optional(in.Readable == "true", in.Readable != ""), optional(in.Writable == "true", in.Writable != "")
 	if in.RetentionHours >= 0 {
@@ -136,7 +140,23 @@ func (v *View) planCreation(ctx context.Context, in *TopicCreation) (metachange.
 	if in.Body.RetentionHours > 0 {
 		r.Attributes = metachange.WithAttribute(r.Attributes, admin.RetentionChange(in.Body.RetentionHours))
 	}
+	if err := setMaxAge(&r, in.Body.MaxAge); err != nil {
+		return metachange.Plan[protocol.TopicConfig]{}, err
+	}
 	return metachange.PlanTopic(ctx, v.admin, r)
+}
+
+// setMaxAge adds a maximum age to a request, unless text is empty.
+func setMaxAge(r *metachange.TopicRequest, text string) error {
+	if text == "" {
+		return nil
+	}
+	age, err := metachange.ParseMaxAge(text)
+	if err != nil {
+		return invalidf("invalid maximum age %q: %v", text, err)
+	}
+	r.Attributes = metachange.WithAttribute(r.Attributes, admin.MaxAgeChange(age))
+	return nil
 }
 
 func (v *View) awaitRoute(ctx context.Context, topic string, brokers int) error {
@@ -152,7 +172,7 @@ func (v *View) awaitRoute(ctx context.Context, topic string, brokers int) error 
 	}
 }
 
-// UpdateTopic changes a topic's queue counts, permissions and retention at one replica group, or at all that have the topic.
+// UpdateTopic changes a topic's queue counts, permissions, retention and maximum age at one replica group, or at all that have the topic.
 func (v *View) UpdateTopic(ctx context.Context, in *TopicChange) (Done, error) {
 	plan, brokerNames, err := v.planUpdate(ctx, in)
 	if err != nil {
@@ -185,6 +205,9 @@ func (v *View) planUpdate(ctx context.Context, in *TopicChange) (p metachange.Pl
 	r := metachange.TopicRequest{Name: in.Topic, Edit: in.edit}
 	if in.Body.RetentionHours != nil {
 		r.Attributes = admin.RetentionChange(*in.Body.RetentionHours)
+	}
+	if err := setMaxAge(&r, in.Body.MaxAge); err != nil {
+		return p, nil, err
 	}
 	brokerNames = map[string]string{}
 	for _, b := range route.BrokerDatas {

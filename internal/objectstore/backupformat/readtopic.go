@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
 )
 
 // TopicReader receives a topic from a backup.
 type TopicReader interface {
-	// Begin gets the report with the manifest's files. It returns the topic, and the CommitLog offset of its last deletion.
-	Begin(Report) (topic string, deletedAt int64, err error)
+	// Begin gets the report with the manifest's files. It returns the topic, and where that began at the manifest's time.
+	Begin(Report) (topic string, start hiding.Start, err error)
 	// Take gets each message, in order within its queue. The record is valid only during the call.
 	Take(r *message.Record, encoded []byte) error
 }
@@ -28,17 +29,17 @@ func ReadTopic(ctx context.Context, b bucket.Bucket, o Options, into TopicReader
 	if m.Time == 0 {
 		return j.Report, errBackupOff
 	}
-	topic, deletedAt, err := into.Begin(j.Report)
+	topic, start, err := into.Begin(j.Report)
 	if err != nil {
 		return j.Report, err
 	}
 	take := func(r *message.Record, encoded []byte) error {
-		if string(r.Topic) != topic || r.PhysicalOffset < deletedAt || !queued(r, encoded) {
+		if string(r.Topic) != topic || start.Judge(r) != hiding.Visible || !queued(r, encoded) {
 			return nil
 		}
 		return into.Take(r, encoded)
 	}
-	files := m.Catalog.After(max(deletedAt, m.Catalog.Topics[topic].Floor))
+	files := m.Catalog.After(max(start.Offset, m.Catalog.Topics[topic].Floor))
 	for i := 0; i < len(files) && files[i].Begin < m.Begin; i++ {
 		f := &files[i]
 		dir, err := reread(func() (*Directory, error) { return f.ReadDirectory(ctx, j.bucket) })

@@ -13,8 +13,10 @@ import (
 	"github.com/quorate/quorate/internal/broker/consumer/offset"
 	"github.com/quorate/quorate/internal/broker/consumer/rewind"
 	"github.com/quorate/quorate/internal/broker/core/parked"
+	"github.com/quorate/quorate/internal/broker/core/wallclock"
 	"github.com/quorate/quorate/internal/broker/deferred/timer"
 	"github.com/quorate/quorate/internal/broker/messaging/lite"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
 )
@@ -35,8 +37,12 @@ func (r *Rig) openFeatures(tb testing.TB) {
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, r.Timers.Close()) })
 	r.Light = lite.New(lite.Config{}, lite.DefaultReloadable(), lite.Deps{
-		Store: r.Store, Archive: archive.Local(r.Store), Role: r, Topics: r.Topics, Groups: r.Groups, Offsets: r.Offsets, Now: time.Now, Logger: r.Logger,
+		Store: r.Store, Archive: r.visible(), Role: r, Topics: r.Topics, Groups: r.Groups, Offsets: r.Offsets, Now: time.Now, Logger: r.Logger,
 	})
+}
+
+func (r *Rig) visible() *visible.Store {
+	return visible.New(archive.Local(r.Store), r.Topics, wallclock.New(time.Now, true), r.Logger)
 }
 
 // alone is the rest of a broker that has no replica, no other replica group, no users and no POP consumers.

@@ -138,7 +138,7 @@ func New(tb testing.TB, o Options) *Rig {
 		writer = o.Writer(writer)
 	}
 	r.Send = produce.New(produce.Config{Cluster: "DefaultCluster", StoreReplies: true, StoreHost: Host, Levels: levels}, live, produce.Deps{
-		Topics: r.Topics, Groups: r.Groups, Clients: r.Clients, Writer: writer, Records: r.Store, Meter: r.Meter, Logger: r.Logger,
+		Topics: r.Topics, Groups: r.Groups, Clients: r.Clients, Writer: writer, Records: r.visible(), Meter: r.Meter, Logger: r.Logger,
 		Replica: never, NoReplica: never, Parked: r.Parked, Timers: r.Timers, Light: r.Light, Logical: logical, Gate: new(sendgate.Gate),
 		Tombstones: r.Topics.Tombstones(), Namespaces: &topic.Namespaces{Table: r.Topics, Replicas: alone{r}, Replica: never, Logger: r.Logger},
 		Throttle: produce.Throttle{Table: r.Quotas},

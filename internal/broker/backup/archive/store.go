@@ -1,5 +1,5 @@
 // Package archive continues the store's reads into the archive on object storage (docs/development/adr/0035-tiered-storage.md). The parts of the
-// broker that serve consumers read through its Store. Those that keep the broker's own state read the local store.
+// broker that serve consumers read through its Store, by way of package visible. Those that keep the broker's own state read the local store.
 //
 // One goroutine follows the starts of queues, and up to 8 fetch blocks. A lookup may block for 5 s, so its caller must hold no lock.
 package archive
@@ -145,6 +145,21 @@ func (s *Store) HasFile(end int64) bool {
 	}
 	c := s.source.Catalog()
 	return c != nil && c.At(end-1) != nil
+}
+
+// Oldest returns a CommitLog offset that no local or archived record precedes.
+func (s *Store) Oldest() int64 {
+	begin := s.Begin() // first: a file is in the catalog before retention deletes it
+	if s.source == nil {
+		return begin
+	}
+	switch c := s.source.Catalog(); {
+	case c == nil:
+		return 0
+	case len(c.Files) > 0:
+		return min(begin, c.Files[0].Begin)
+	}
+	return begin
 }
 
 // Keeps reports whether the archive may have messages of a topic.

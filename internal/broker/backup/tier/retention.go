@@ -100,7 +100,7 @@ type topicsState struct {
 	changes, hours int64
 }
 
-// recordTopics copies longer retentions and deletions into the catalog, where the loss of the topic table cannot undo them.
+// recordTopics copies longer retentions, deletions and full purges into the catalog, where the loss of the topic table cannot undo them.
 func (m *term) recordTopics(ctx context.Context) error {
 	state := topicsState{m.catalog.Load(), m.deps.Topics.Changes().Load(), m.live.Load().ReservedHours}
 	if state == m.archiver.recorded {
@@ -124,6 +124,11 @@ func (m *term) topicChanges(c *backupformat.Catalog) []backupformat.Change {
 		}
 		if len(c.Files) > 0 && at > max(c.Topics[name].Floor, c.Files[0].Begin) {
 			floors[name] = at
+		}
+	}
+	for name, p := range table.Purged {
+		if len(c.Files) > 0 && p.Offset > max(floors[name], c.Topics[name].Floor, c.Files[0].Begin) && p.Offset <= m.deps.Store.Dispatched().Load() {
+			floors[name] = p.Offset
 		}
 	}
 	for name, config := range table.Topics {

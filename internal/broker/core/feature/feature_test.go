@@ -1,6 +1,7 @@
 package feature
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,8 +18,7 @@ func TestOlderReplicaWithholdsFeaturesUntilUpgradedOrRemoved(t *testing.T) {
 		absent := func(ha.BrokerID) bool { return false }
 		require.NoError(t, r.Check("pop", present))
 
-		require.Equal(t, []string{"pop", "acl", "scaling", "quotas", "tier", "static", "lmq", "mirror", "operations", "delete-offsets"},
-			r.Announce(2, "timers,pop2"))
+		require.Equal(t, strings.Split(strings.TrimPrefix(Supported, "timers,"), ","), r.Announce(2, "timers,pop2"))
 		require.NoError(t, r.Check("timers", present))
 		require.ErrorContains(t, r.Check("pop", absent), "replica 2", "about to connect")
 

@@ -19,6 +19,7 @@ var (
 type Set struct {
 	pending, deleted atomic.Pointer[map[string]bool] // immutable; nil when empty
 	unknown          atomic.Bool
+	purging          atomic.Pointer[map[string]<-chan struct{}] // each channel is closed when that purge ends
 }
 
 // Check returns why a topic accepts no writes, or nil.
@@ -56,7 +57,7 @@ func (s *Set) SetPending(names map[string]bool) { replace(&s.pending, names) }
 // SetDeleted replaces the topics that are deleted and not created again. It keeps the map.
 func (s *Set) SetDeleted(names map[string]bool) { replace(&s.deleted, names) }
 
-func replace(p *atomic.Pointer[map[string]bool], names map[string]bool) {
+func replace[V any](p *atomic.Pointer[map[string]V], names map[string]V) {
 	if len(names) == 0 {
 		p.Store(nil)
 		return

@@ -180,10 +180,11 @@ type op struct {
 	pipeline *Pipeline
 	term     *replication.Term
 	pass     replication.Pass
-	topic    string // of the record being appended
-	refused  bool   // the append was refused by valid, not by the store
-	alone    bool   // it needs replicas, and there is none
-	end      int64  // of the last record that the acknowledgement must cover
+	topic    string           // of the record being appended
+	copied   *message.Message // that record, if it is made from a stored one
+	refused  bool             // the append was refused by valid, not by the store
+	alone    bool             // it needs replicas, and there is none
+	end      int64            // of the last record that the acknowledgement must cover
 	allowed  func() error
 	done     Done
 	result   Result
@@ -194,6 +195,11 @@ func (o *op) valid() error {
 	err := o.term.MayAppend(o.pass)
 	if o.refused = err != nil; o.refused {
 		return err
+	}
+	if o.copied != nil {
+		if err := o.pipeline.tombstones.CheckRewrite(o.topic, o.copied.Properties); err != nil {
+			return err
+		}
 	}
 	return o.pipeline.tombstones.CheckAppend(o.topic)
 }
@@ -213,7 +219,10 @@ func (p *Pipeline) Submit(r Request, done Done) { p.submit(r, done) }
 // submit also returns where the append landed, for a caller that may stop waiting.
 func (p *Pipeline) submit(r Request, done Done) store.Appended {
 	o := p.ops.Get().(*op)
-	o.done, o.topic = done, p.route(&r)
+	o.done, o.topic, o.copied = done, p.route(&r), nil
+	if r.Message != nil && r.Message.Rewrite {
+		o.copied = r.Message
+	}
 	term, need, stage, err := p.admit(o, &r)
 	if err != nil {
 		o.finish(stage, err, nil)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/core/parked"
 	"github.com/quorate/quorate/internal/broker/core/wallclock"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/memlog"
 )
 
@@ -20,5 +21,5 @@ func depsOf(log *memlog.Log) Deps {
 
 type liveTopics struct{}
 
-func (liveTopics) DeletedAt(string) int64                  { return 0 }
-func (liveTopics) LiveQueue(_ string, queueID int32) int32 { return queueID }
+func (liveTopics) DroppedBefore(string, message.Properties) int64 { return 0 }
+func (liveTopics) LiveQueue(_ string, queueID int32) int32        { return queueID }

@@ -164,7 +164,7 @@ func (r *recall) look(ctx context.Context, from logread.Source, e store.QueueEnt
 	}
 	defer release()
 	m, ok := revive(&record)
-	if !ok || deletedSince(r.topics, m.Topic, e) {
+	if !ok || deletedSince(r.topics, &m, e) {
 		return untold
 	}
 	queues := []int32{m.QueueID}

@@ -96,14 +96,14 @@ type Deps struct {
 
 // Topics knows what became of a message's destination while it waited (topic.Table).
 type Topics interface {
-	DeletedAt(name string) int64
+	DroppedBefore(name string, p message.Properties) int64
 	LiveQueue(name string, queueID int32) int32
 }
 
-// deletedSince reports whether a topic was deleted after the record of e was stored. Such a message is dropped even if the
+// deletedSince reports whether the topic of m was deleted or purged after the record of e was stored. Such a message is dropped even if the
 // topic exists again, so that every master decides alike: dropping leaves no trace in the CommitLog.
-func deletedSince(topics Topics, name string, e store.QueueEntry) bool {
-	return e.PhysicalOffset < topics.DeletedAt(name)
+func deletedSince(topics Topics, m *message.Message, e store.QueueEntry) bool {
+	return e.PhysicalOffset < topics.DroppedBefore(m.Topic, m.Properties)
 }
 
 // Pauses before a refused delivery is tried again.
@@ -346,7 +346,7 @@ func (s *Schedule) put(ctx context.Context, from logread.Source, e store.QueueEn
 		return 0, parked.ErrNoDestination
 	}
 	at, err := store.Appended{}, tombstone.ErrDeleted
-	if !deletedSince(s.deps.Topics, m.Topic, e) {
+	if !deletedSince(s.deps.Topics, &m, e) {
 		at, err = parked.Stage(ctx, s.deps.Writer, &m)
 	}
 	if s.deps.Parked.Dropped(m.Topic, err) {

@@ -4,6 +4,7 @@
 package escape
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,7 +124,7 @@ func (b *Bridge) ignored() []string {
 // Send gives m to a queue of its topic at another group, and returns nil once that group has acknowledged it: a message that
 // only might be there counts as not sent, and may arrive twice.
 func (b *Bridge) Send(ctx context.Context, m *message.Message) error {
-	if err := b.deps.Tombstones.Check(m.Topic); err != nil {
+	if err := cmp.Or(b.deps.Tombstones.Check(m.Topic), b.deps.Tombstones.CheckRewrite(m.Topic, m.Properties)); err != nil {
 		return err
 	}
 	err := b.send(ctx, m)

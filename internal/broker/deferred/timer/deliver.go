@@ -199,7 +199,7 @@ func (d *deliverer) put(ctx context.Context, e dueindex.Entry, mark dueindex.Mar
 	if !ok {
 		return false, parked.ErrNoDestination
 	}
-	if d.dropsDeleted(m.Topic, e) {
+	if d.dropsDeleted(m.Topic, r.Properties, e) {
 		return false, nil
 	}
 	m.Properties = append(d.properties[:0], m.Properties...).Without(markProperty, enqueuedProperty, dequeuedProperty).
@@ -213,10 +213,10 @@ func (d *deliverer) put(ctx context.Context, e dueindex.Entry, mark dueindex.Mar
 	return true, nil
 }
 
-// dropsDeleted reports, and counts, a timer whose topic was deleted after its record was stored. It is dropped even if the topic
+// dropsDeleted reports, and counts, a timer whose topic was deleted or purged after its record was stored. It is dropped even if the topic
 // exists again.
-func (d *deliverer) dropsDeleted(destination string, e dueindex.Entry) bool {
-	return e.Offset < d.deps.Topics.DeletedAt(destination) && d.deps.Parked.Dropped(destination, tombstone.ErrDeleted)
+func (d *deliverer) dropsDeleted(destination string, p message.Properties, e dueindex.Entry) bool {
+	return e.Offset < d.deps.Topics.DroppedBefore(destination, p) && d.deps.Parked.Dropped(destination, tombstone.ErrDeleted)
 }
 
 // writeMark records progress that no delivery carries.

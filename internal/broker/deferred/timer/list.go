@@ -79,7 +79,7 @@ func (t *Timers) page(name string, from dueindex.Key, limit int) (protocol.Timer
 		}
 		size += int(e.Size)
 		timer, err := t.summarize(&records, e)
-		if name == "" || timer.Topic == name {
+		if (name == "" || timer.Topic == name) && e.Offset >= t.deps.Topics.DroppedBefore(timer.Topic, nil) {
 			page.Timers = append(page.Timers, timer)
 		}
 		return true, err

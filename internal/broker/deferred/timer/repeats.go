@@ -39,7 +39,7 @@ func (t *Timers) repeats(ctx context.Context, h protocol.RecallHandle) (dues []i
 	id, covered := identify([]byte(h.Topic), []byte(h.UniqueKey)), map[uint32]bool{}
 	err = t.deps.Log.VisitKey(ctx, topic.WheelTimer, h.UniqueKey, t.deps.Log.Confirmed().Load(), repeatRecordsMax, func(r *message.Record) {
 		switch e, _ := describe(r); {
-		case e.ID != id || r.PhysicalOffset < t.deps.Topics.DeletedAt(h.Topic):
+		case e.ID != id || r.PhysicalOffset < t.deps.Topics.DroppedBefore(h.Topic, nil):
 		case e.Flags&dueindex.Recall != 0:
 			covered[e.Second] = true
 		default:

@@ -124,7 +124,7 @@ func (d *deliverer) relocateBatch(ctx context.Context) (more bool, err error) {
 	return !done, err
 }
 
-// copyRecord drops the timers of a deleted topic instead of copying them, because a copy would lie after the deletion.
+// copyRecord drops the timers of a deleted or purged topic instead of copying them, because a copy would lie after the deletion.
 func (d *deliverer) copyRecord(ctx context.Context, e dueindex.Entry, mark dueindex.Mark) (marked bool, err error) {
 	r, err := d.records.record(e, true)
 	if err != nil {
@@ -133,7 +133,7 @@ func (d *deliverer) copyRecord(ctx context.Context, e dueindex.Entry, mark duein
 	if e.Flags&dueindex.Recall == 0 {
 		d.waitsFor = r.Properties.Get(message.RealTopic)
 		defer func() { d.waitsFor = "" }()
-		if d.dropsDeleted(d.waitsFor, e) {
+		if d.dropsDeleted(d.waitsFor, r.Properties, e) {
 			return false, nil
 		}
 	}

@@ -1,25 +1,29 @@
 package timer
 
-import "github.com/quorate/quorate/internal/broker/deferred/dueindex"
+import (
+	"math"
+
+	"github.com/quorate/quorate/internal/broker/deferred/dueindex"
+)
 
 // Undelivered estimates the pending timers; the count is 0 only if there is none. It leaves out those of deleted topics, which are
-// dropped when they are due. due is the next delivery in ms, if it is known.
+// dropped when they are due. Those that a purge drops count only while another timer is pending. due is the next delivery in ms, if it is known.
 func (t *Timers) Undelivered() (count, due int64, err error) {
 	count = max(t.queueEnd()-t.index.Position().Next, 0)
 	var indexed int64
-	deleted := map[uint32]bool{} // by hash, which a topic that exists may share
+	droppedBefore := map[uint32]int64{} // by hash, which several topics may share
 	for name, n := range t.index.Counts() {
-		hash, gone := dueindex.TopicHash([]byte(name)), t.deps.Topics.Tombstones().Check(name) != nil
-		if others, shared := deleted[hash]; !shared || others {
-			deleted[hash] = gone
+		hash, before := dueindex.TopicHash([]byte(name)), int64(math.MaxInt64)
+		if t.deps.Topics.Tombstones().Check(name) == nil {
+			before, indexed = t.deps.Topics.DroppedBefore(name, nil), indexed+n
 		}
-		if !gone {
-			indexed += n
+		if other, shared := droppedBefore[hash]; !shared || before < other {
+			droppedBefore[hash] = before
 		}
 	}
 	pending := false
 	err = t.index.Scan(dueindex.Key{}, func(e dueindex.Entry) (more bool, err error) {
-		if deleted[e.Topic] {
+		if e.Offset < droppedBefore[e.Topic] {
 			return true, nil
 		}
 		pending, err = t.waits(e)

@@ -7,11 +7,11 @@ import (
 	"github.com/quorate/quorate/internal/message"
 )
 
-// checkDestination returns tombstone.ErrDeleted if the topic of a transaction was deleted after its half message was first
+// checkDestination returns tombstone.ErrDeleted if the topic of a transaction was deleted or purged after its half message was first
 // stored. Such a transaction is never delivered, even if the topic exists again.
 func (t *Transactions) checkDestination(half *message.Record) error {
 	name := half.Properties.Get(message.RealTopic)
-	deletedAt := t.deps.Topics.DeletedAt(name)
+	deletedAt := t.deps.Topics.DroppedBefore(name, nil)
 	if deletedAt == 0 {
 		return nil
 	}
@@ -22,7 +22,7 @@ func (t *Transactions) checkDestination(half *message.Record) error {
 	return err
 }
 
-// drop ends a transaction whose topic was deleted, unless it was decided meanwhile.
+// drop ends a transaction whose topic was deleted or purged, unless it was decided meanwhile.
 func (t *Transactions) drop(ctx context.Context, r *message.Record) error {
 	first, at := firstOffset(r), place{r.QueueOffset, r.PhysicalOffset}
 	if prior, _, err := t.claim(first, at, givenUp); err != nil || prior != undecided {

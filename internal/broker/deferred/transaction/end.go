@@ -193,6 +193,7 @@ func (t *Transactions) release(ctx context.Context, half *message.Record, at pla
 	if !ok {
 		return remoting.Claim{}, protocol.Errorf(protocol.SystemError, "the half message has no valid REAL_TOPIC and REAL_QID")
 	}
+	t.deps.Tombstones.AwaitPurge(ctx, name, nil)
 	if err := t.checkDestination(half); t.deps.Parked.Dropped(name, err) {
 		return remoting.Claim{}, nil
 	} else if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/core/logread"
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/broker/core/tombstone"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol"
@@ -41,7 +42,9 @@ func (t *Transactions) list(ctx context.Context, _ remoting.Call[protocol.ListTr
 		if err != nil {
 			return nil, err
 		}
-		list.Transactions = append(list.Transactions, t.describe(&r))
+		if !errors.Is(t.checkDestination(&r), tombstone.ErrDeleted) {
+			list.Transactions = append(list.Transactions, t.describe(&r))
+		}
 		release()
 	}
 	if err := ctx.Err(); err != nil {

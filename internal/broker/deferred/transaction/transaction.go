@@ -78,7 +78,7 @@ type Producers interface {
 // Topics creates the topic of abandoned messages, and knows the deletions (topic.Table).
 type Topics interface {
 	Ensure(c topic.Config) (*topic.Config, error)
-	DeletedAt(name string) int64
+	DroppedBefore(name string, p message.Properties) int64
 }
 
 // Reloadable are the settings that operators change while a broker runs. A message is judged by those in force when a

@@ -55,8 +55,8 @@ func (p *fakeProgress) Commit(_, topic string, _ int32, offset int64) int64 {
 
 type fakeTopics struct{}
 
-func (fakeTopics) Ensure(c topic.Config) (*topic.Config, error) { return &c, nil }
-func (fakeTopics) DeletedAt(string) int64                       { return 0 }
+func (fakeTopics) Ensure(c topic.Config) (*topic.Config, error)   { return &c, nil }
+func (fakeTopics) DroppedBefore(string, message.Properties) int64 { return 0 }
 
 // producer records the checks it is asked.
 type producer struct {

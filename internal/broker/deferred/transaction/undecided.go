@@ -1,7 +1,10 @@
 package transaction
 
 import (
+	"errors"
+
 	"github.com/quorate/quorate/internal/broker/core/logread"
+	"github.com/quorate/quorate/internal/broker/core/tombstone"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/store"
 )
@@ -9,7 +12,7 @@ import (
 // examinedMax is the count from which Undecided reads no more records: it can no longer be 0.
 const examinedMax = 100
 
-// Undecided counts the half messages without a decision. It leaves out those of deleted topics, which are never delivered, until the
+// Undecided counts the half messages without a decision. It leaves out those of deleted and purged topics, which are never delivered, until the
 // count reaches examinedMax. loaded is false on a replica and at the start of a term.
 func (t *Transactions) Undecided() (count int64, loaded bool) {
 	select {
@@ -38,5 +41,5 @@ func (t *Transactions) ofDeletedTopic(offset int64) bool {
 	}
 	defer release()
 	name, _, ok := realPlace(record.Properties)
-	return ok && t.deps.Tombstones.Check(name) != nil
+	return ok && (t.deps.Tombstones.Check(name) != nil || errors.Is(t.checkDestination(&record), tombstone.ErrDeleted))
 }

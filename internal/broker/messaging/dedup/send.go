@@ -147,9 +147,9 @@ func (s *Send) match(offset int64) (o *Original, err error) {
 	return o, nil
 }
 
-// deleted reports whether a record's topic or ConsumeQueue entry was deleted after it was stored.
+// deleted reports whether a record's topic or ConsumeQueue entry was deleted or purged after it was stored.
 func (w *Window) deleted(r *message.Record) (bool, error) {
-	if name, _ := destination(r); r.PhysicalOffset < w.deps.Topics.DeletedAt(name) {
+	if name, _ := destination(r); r.PhysicalOffset < w.deps.Topics.DroppedBefore(name, nil) {
 		return true, nil
 	}
 	if r.PhysicalOffset >= w.deps.Log.Dispatched().Load() {

@@ -35,7 +35,7 @@ type Log interface {
 
 // Topics is topic.Table.
 type Topics interface {
-	DeletedAt(name string) int64
+	DroppedBefore(name string, p message.Properties) int64
 }
 
 // Deps are a Window's dependencies.

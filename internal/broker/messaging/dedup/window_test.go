@@ -26,10 +26,10 @@ type fakeLog struct {
 	err  error
 }
 
-func (*fakeLog) Begin() int64                     { return 0 }
-func (*fakeLog) FileSize() int64                  { return fileSize }
-func (*fakeLog) DeletedAt(string) int64           { return 0 }
-func (*fakeLog) Dispatched() *watermark.Watermark { return new(watermark.Watermark) }
+func (*fakeLog) Begin() int64                                   { return 0 }
+func (*fakeLog) FileSize() int64                                { return fileSize }
+func (*fakeLog) DroppedBefore(string, message.Properties) int64 { return 0 }
+func (*fakeLog) Dispatched() *watermark.Watermark               { return new(watermark.Watermark) }
 
 func (l *fakeLog) Appended() *watermark.Watermark {
 	w := new(watermark.Watermark)

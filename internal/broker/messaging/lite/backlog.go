@@ -154,6 +154,7 @@ func (e *Engine) backlogsOf(queue string, h lmq.Head, positions map[string]lmq.P
 		if p.Committed() < first {
 			first = e.first(&q)
 		}
+		first = max(first, e.Archive.HiddenEnd(queue, 0))
 		b := backlog{queue: queue, group: group, from: max(p.Committed(), first)}
 		for _, d := range p.InFlight {
 			if d.Offset >= first {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/quorate/quorate/internal/base/lifecycle"
 	"github.com/quorate/quorate/internal/broker/access/quota"
-	"github.com/quorate/quorate/internal/broker/backup/archive"
 	"github.com/quorate/quorate/internal/broker/consumer/group"
 	"github.com/quorate/quorate/internal/broker/consumer/offset"
 	"github.com/quorate/quorate/internal/broker/consumer/rewind"
@@ -24,6 +23,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/meter"
 	"github.com/quorate/quorate/internal/broker/core/staged"
 	"github.com/quorate/quorate/internal/broker/core/write"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
@@ -45,7 +45,9 @@ type Deps struct {
 	MayExpire    func() bool      // false while the clock or the settings are in doubt
 
 	Store   *store.Store
-	Archive *archive.Store // reads the messages
+	Archive *visible.Store // reads the messages
+	// Aged reports the messages that a consumer group skips because of their age.
+	Aged    func(group, topic string, count int64)
 	Writer  *write.Pipeline
 	Role    write.Masterships
 	Topics  *topic.Table
@@ -90,7 +92,7 @@ func New(cfg Config, live Reloadable, deps Deps) *Engine {
 // first returns an LMQ's first offset, or a lower one if the archive may have some of its messages.
 func (e *Engine) first(q *lmq.Queue) int64 {
 	if q.First > 0 && e.Archive.Keeps(q.Name) {
-		low, _ := e.Archive.QueueBounds(q.Name, 0)
+		low, _ := e.Archive.Store.QueueBounds(q.Name, 0)
 		return min(low, q.First)
 	}
 	return q.First

@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/quorate/quorate/internal/broker/backup/archive"
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
@@ -86,7 +86,7 @@ func (t *term) topicInfo(_ context.Context, c remoting.Call[protocol.GetLiteTopi
 	}
 	body := protocol.GetLiteTopicInfoResponseBody{
 		ParentTopic: h.ParentTopic, LiteTopic: h.LiteTopic, Subscriber: []protocol.ClientGroup{}, ShardingToBroker: q.End > 0,
-		TopicOffset: &protocol.TopicOffset{MinOffset: t.first(&q), MaxOffset: q.End, LastUpdateTimestamp: q.StoredAt},
+		TopicOffset: &protocol.TopicOffset{MinOffset: max(t.first(&q), t.Archive.HiddenEnd(q.Name, 0)), MaxOffset: q.End, LastUpdateTimestamp: q.StoredAt},
 	}
 	t.roster.with(func() {
 		readers := slices.Concat(t.roster.wildcards[h.ParentTopic], t.roster.subscribers[queue])
@@ -167,7 +167,7 @@ func (t *term) rank(ctx context.Context, body *protocol.GetLiteGroupInfoResponse
 		all := []protocol.LiteLag{}
 		for _, b := range list {
 			_, name, _ := names.SplitLiteQueue(b.queue)
-			stored, err := archive.Statistics{Store: t.Archive}.StoreTime(b.queue, 0, b.from)
+			stored, err := visible.Statistics{Store: t.Archive}.StoreTime(b.queue, 0, b.from)
 			all, failed = append(all, protocol.LiteLag{LiteTopic: name, LagCount: b.count, EarliestUnconsumedTimestamp: stored}), cmp.Or(failed, err)
 		}
 		return all
@@ -190,13 +190,13 @@ func (t *term) describe(body *protocol.GetLiteGroupInfoResponseBody) error {
 	if body.TotalLagCount = -1; err != nil || now.Queue.End == 0 {
 		return err
 	}
-	committed := max(now.Position.Committed(), t.first(&now.Queue))
+	committed := max(now.Position.Committed(), t.first(&now.Queue), t.Archive.HiddenEnd(queue, 0))
 	body.TotalLagCount = now.Queue.End - committed
-	consumed, before := archive.Statistics{Store: t.Archive}.StoreTime(queue, 0, committed-1)
+	consumed, before := visible.Statistics{Store: t.Archive}.StoreTime(queue, 0, committed-1)
 	body.LiteTopicOffsetWrapper = &protocol.OffsetWrapper{
 		BrokerOffset: now.Queue.End, ConsumerOffset: committed, PullOffset: max(now.Position.Next, committed), LastTimestamp: max(consumed, 0),
 	}
-	body.EarliestUnconsumedTimestamp, err = archive.Statistics{Store: t.Archive}.StoreTime(queue, 0, committed)
+	body.EarliestUnconsumedTimestamp, err = visible.Statistics{Store: t.Archive}.StoreTime(queue, 0, committed)
 	return cmp.Or(before, err)
 }
 

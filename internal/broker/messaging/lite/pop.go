@@ -203,6 +203,8 @@ func (t *term) gather(ctx context.Context, p *popping, r *reader) (failed error)
 			if t.Flush(); err != nil {
 				t.roster.block(r.group, queue, time.Now().Add(retryPause).UnixMilli())
 				failed = cmp.Or(failed, err)
+			} else if b.Aged > 0 {
+				t.Aged(r.group, queue, b.Aged)
 			}
 		case b.Count == 0 || b.NextBegin != b.from+int64(b.Count): // retention or a deletion came between
 			b.Release()
@@ -230,7 +232,7 @@ func (t *term) read(b *batch) error {
 	return err
 }
 
-// passLost moves the reader's group past the offsets of an empty batch, which have expired in the archive or whose loss an operator has
+// passLost moves the reader's group past the offsets of an empty batch, which are hidden, have expired in the archive or whose loss an operator has
 // accepted. The caller holds writing.
 func (t *term) passLost(b *batch, r *reader) error {
 	queue := b.before.Queue.Name

@@ -20,7 +20,6 @@ import (
 
 	"github.com/quorate/quorate/internal/base/lifecycle"
 	"github.com/quorate/quorate/internal/broker/access/quota"
-	"github.com/quorate/quorate/internal/broker/backup/archive"
 	"github.com/quorate/quorate/internal/broker/consumer/clients"
 	"github.com/quorate/quorate/internal/broker/consumer/group"
 	"github.com/quorate/quorate/internal/broker/consumer/offset"
@@ -30,6 +29,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/write"
 	"github.com/quorate/quorate/internal/broker/deferred/timer"
 	"github.com/quorate/quorate/internal/broker/messaging/lite"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
@@ -46,7 +46,7 @@ type Deps struct {
 	InvisibleMax    time.Duration
 
 	Store   *store.Store
-	Archive *archive.Store // Store, for the consumers' messages
+	Archive *visible.Store // Store, for the consumers' messages
 	Writer  *write.Pipeline
 	Role    write.Masterships
 	Topics  *topic.Table
@@ -63,7 +63,9 @@ type Deps struct {
 	FirstStarts *offset.FirstStarts
 	// Refusal returns why no message may be popped here, or nil.
 	Refusal func() error
-	Logger  *slog.Logger
+	// Aged reports the messages that a consumer group skips because of their age.
+	Aged   func(group, topic string, count int64)
+	Logger *slog.Logger
 }
 
 // shared is what outlives a term.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker/topic"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 )
@@ -42,7 +43,7 @@ const (
 const (
 	propertyDeliverAt   = "TIMER_DELIVER_MS"
 	propertyFirstPop    = "1ST_POP_TIME"
-	propertyOriginGroup = "ORIGIN_GROUP"
+	propertyOriginGroup = message.OriginGroup
 	propertyRevived     = "POP_REVIVED"
 )
 

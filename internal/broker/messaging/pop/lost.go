@@ -28,6 +28,7 @@ func (e *Engine) InflightBefore(ctx context.Context, end int64) (n int64, err er
 	s.mu.Unlock()
 	for key, offsets := range open {
 		low, _ := e.Store.QueueBounds(key.Topic, key.ID)
+		low = max(low, e.Archive.HiddenEnd(key.Topic, key.ID))
 		kept, err := e.Store.QueueFrom(key.Topic, key.ID, end)
 		if err != nil {
 			return n, err

@@ -186,6 +186,9 @@ func (s *state) take(p *popping, key queueKey) error {
 		b.Release()
 		return err
 	}
+	if b.Aged > 0 {
+		s.Aged(key.Group, key.Topic, b.Aged)
+	}
 	if p.byPriority && b.Count == 0 && b.missed { // the cursor has passed expired or filtered messages, and the next read reports the miss
 		return errChanged
 	}

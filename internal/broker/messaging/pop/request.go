@@ -214,7 +214,7 @@ func (s *shared) read(key queueKey, v view, from int64, count int) (*batch, erro
 			b.start = b.NextBegin
 		}
 		b.Views, b.Count, b.Bytes = append(b.Views, got.Views...), b.Count+got.Count, b.Bytes+got.Bytes
-		b.NextBegin, b.MaxOffset = got.NextBegin, got.MaxOffset
+		b.NextBegin, b.MaxOffset, b.Aged = got.NextBegin, got.MaxOffset, b.Aged+got.Aged
 	}
 	return b, b.decode()
 }

@@ -68,6 +68,8 @@ func (s *state) nextDue() (*checkpoint, []int64, time.Duration) {
 	return nil, nil, time.Duration(s.wakeAt-now) * time.Millisecond
 }
 
+var errHidden = errors.New("the message is hidden")
+
 // revive retries one message, or reports why that will never be possible.
 func (s *state) revive(ctx context.Context, c *checkpoint, offset int64) error {
 	source := logread.Source{Topic: c.queue.Topic, QueueID: c.queue.ID, Offset: offset}
@@ -76,7 +78,9 @@ func (s *state) revive(ctx context.Context, c *checkpoint, offset int64) error {
 		return err
 	}
 	if offset < high { // otherwise the topic was deleted
+		purge, _ := s.Topics.Hiding(source.Topic)
 		switch err := s.retry(c, source); {
+		case errors.Is(err, errHidden), errors.Is(err, store.ErrRecordExpired) && c.storedAt < purge.Offset:
 		case errors.Is(err, store.ErrRecordExpired):
 			s.Parked.Report(1, fmt.Sprintf("retention deleted message %s before group %s acknowledged it", source, c.queue.Group), err)
 		case parked.Permanent(err):
@@ -95,7 +99,7 @@ func (s *state) revive(ctx context.Context, c *checkpoint, offset int64) error {
 
 func (s *state) park(ctx context.Context, source logread.Source, cause error) error {
 	var entry [1]store.QueueEntry
-	if _, err := s.Archive.QueueEntries(source.Topic, source.QueueID, source.Offset, entry[:]); err != nil {
+	if _, err := s.Archive.Store.QueueEntries(source.Topic, source.QueueID, source.Offset, entry[:]); err != nil {
 		return err
 	}
 	_, err := s.Parked.Park(ctx, source, entry[0], cause)
@@ -108,11 +112,14 @@ func (s *state) retry(c *checkpoint, source logread.Source) error {
 	if err := s.Archive.Stalled(source.Topic, source.QueueID, source.Offset); err != nil {
 		return err
 	}
-	stored, release, err := logread.ReadAt(s.Archive, source)
+	stored, release, err := logread.ReadAt(s.Archive.Store, source)
 	if err != nil {
 		return err
 	}
 	defer release()
+	if s.Archive.Hides(&stored) {
+		return errHidden
+	}
 	m, err := s.retryMessage(c, &stored)
 	if err != nil {
 		return err

@@ -77,9 +77,10 @@ type Writer interface {
 	RefusedByReplica()
 }
 
-// Records reads a record back for a send-back (store.Store).
+// Records reads a record back for a send-back (visible.Store).
 type Records interface {
 	HoldRecord(ctx context.Context, offset int64) (record []byte, release func(), err error)
+	Hides(r *message.Record) bool
 }
 
 // Deps are what sends work with.

@@ -65,6 +65,10 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	if err != nil {
 		return nil, h.unreadable(r.Offset, err)
 	}
+	h.deps.Tombstones.AwaitPurge(ctx, string(record.Topic), record.Properties)
+	if h.deps.Records.Hides(&record) { // after a failure, the client would send the message again
+		return &remoting.Reply{}, nil
+	}
 	m := h.again(&record)
 	level := r.DelayLevel
 	limit := g.RetryMaxTimes

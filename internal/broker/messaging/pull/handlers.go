@@ -101,6 +101,7 @@ type Queues interface {
 	Get(topic string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error
 	GetWide(topic string, queueID int32, offset int64, maxCount, maxBytes int, f store.Filter, into *store.GetResult) error
 	QueueArrived(topic string, queueID int32) *watermark.Watermark
+	QueueEnd(topic string, queueID int32) int64
 	QueueBounds(topic string, queueID int32) (minOffset, maxOffset int64)
 	ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, err error)
 }
@@ -144,7 +145,8 @@ type Deps struct {
 	Quotas     *quota.Table
 	Logical    *statictopic.Queues
 	Rewinds    *rewind.Guard
-	Moved      func(...rewind.Move) // records the moves of consumers
+	Moved      func(...rewind.Move)                   // records the moves of consumers
+	Aged       func(group, topic string, count int64) // reports the messages that a consumer group skips because of their age
 	Rebalances *rebalance.Scheduler
 	BrokerName string // of this replica group; Rewinds needs it
 	Logger     *slog.Logger

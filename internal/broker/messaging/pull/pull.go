@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/limit"
 	"github.com/quorate/quorate/internal/broker/core/logread"
 	"github.com/quorate/quorate/internal/broker/messaging/lite"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/broker/topic/statictopic"
 	"github.com/quorate/quorate/internal/message/filter"
@@ -185,7 +186,7 @@ func (o *op) findTopic() bool {
 	if h.deps.Missing == nil || v.QueueID < 0 {
 		return false
 	}
-	if _, end := h.deps.Queues.QueueBounds(string(v.Topic), v.QueueID); end <= 0 || !o.x.Yield() {
+	if h.deps.Queues.QueueEnd(string(v.Topic), v.QueueID) <= 0 || !o.x.Yield() {
 		return false
 	}
 	o.detach()
@@ -406,8 +407,7 @@ func (o *op) delaysOthers() bool {
 	if names.IsLMQ(o.topic.Name) {
 		return true
 	}
-	_, end := o.h.deps.Queues.QueueBounds(o.topic.Name, o.view.QueueID)
-	return o.offset < end
+	return o.offset < o.h.deps.Queues.QueueEnd(o.topic.Name, o.view.QueueID)
 }
 
 func (o *op) firstRead() {
@@ -479,8 +479,8 @@ func (o *op) get() error {
 	}
 	early := !o.h.deps.Whole() // asked before the queue is read
 	if err := o.read(count, size, f); err != nil {
-		o.result.NextBegin = v.QueueOffset          // the error response carries it
-		if errors.Is(err, archive.ErrUnavailable) { // the archive logs its failures
+		o.result.NextBegin = v.QueueOffset                                              // the error response carries it
+		if errors.Is(err, archive.ErrUnavailable) || errors.Is(err, visible.ErrClock) { // the archive and the clock log their failures
 			return err
 		}
 		if logread.Rebuilding(err) {
@@ -491,6 +491,9 @@ func (o *op) get() error {
 		}
 		o.h.deps.Logger.Error("cannot read messages", "topic", o.topic.Name, "queue_id", v.QueueID, "offset", o.offset, "error", err)
 		return protocol.Errorf(protocol.SystemError, "cannot read messages from the store; see the broker log")
+	}
+	if o.result.Aged > 0 && o.h.deps.Progress.Query(o.group.Name, o.topic.Name, v.QueueID) >= 0 { // a new group has missed nothing
+		o.h.deps.Aged(o.group.Name, o.topic.Name, o.result.Aged)
 	}
 	if o.result.Bytes > limit.RecordBytes {
 		o.h.deps.Logger.Error("stored message may exceed the 16 MiB frame limit; if consumers are stuck, reset their offset past it",

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/internal/broker/backup/archive"
 	"github.com/quorate/quorate/internal/broker/consumer/group"
 	"github.com/quorate/quorate/internal/broker/consumer/offset"
 	"github.com/quorate/quorate/internal/broker/messaging/lite"
 	"github.com/quorate/quorate/internal/broker/messaging/pop"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/store"
@@ -27,7 +27,7 @@ import (
 // Finder is safe for concurrent use.
 type Finder struct {
 	Store   *store.Store
-	Archive *archive.Store
+	Archive *visible.Store
 	Topics  *topic.Table
 	Groups  *group.Table
 	Offsets pop.Lag
@@ -149,7 +149,7 @@ func (s *search) add(name string, id int32, positions map[reader]int64) error {
 	return err
 }
 
-// span returns the offsets of a queue's messages in the range, from next on. It reads no file for a queue that is consumed to its end.
+// span returns the offsets of a queue's messages in the range, from next and its first visible message on. It reads no file for a queue that is consumed to its end.
 func (s *search) span(name string, id int32, next int64) (first, end int64, err error) {
 	low, high, err := s.Store.ReadQueueBounds(name, id)
 	if first = max(low, next); err != nil || first >= high {
@@ -158,10 +158,15 @@ func (s *search) span(name string, id int32, next int64) (first, end int64, err 
 	if end, err = s.Store.QueueFrom(name, id, s.To); err != nil || end <= first {
 		return 0, 0, err
 	}
+	first = max(first, s.Archive.HiddenEnd(name, id))
 	if from := max(s.From, s.Store.Begin()); from > 0 { // the queue's start follows the log's only after a run of retention
 		low, err = s.Store.QueueFrom(name, id, from)
 	}
-	return max(first, low), end, err
+	if first = min(max(first, low), end); err != nil || !s.Archive.Mixes(name) {
+		return first, end, err
+	}
+	first, err = s.firstVisible(name, id, first, end)
+	return first, end, err
 }
 
 // lmqs adds the backlogs of LMQs and lite topics, under the names of names.Summary.

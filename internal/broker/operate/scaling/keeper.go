@@ -19,7 +19,6 @@ import (
 
 	"github.com/quorate/quorate/internal/base/fastjson"
 	"github.com/quorate/quorate/internal/base/lifecycle"
-	"github.com/quorate/quorate/internal/broker/backup/archive"
 	"github.com/quorate/quorate/internal/broker/consumer/clients"
 	"github.com/quorate/quorate/internal/broker/consumer/group"
 	"github.com/quorate/quorate/internal/broker/consumer/offset"
@@ -31,6 +30,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/deferred/transaction"
 	"github.com/quorate/quorate/internal/broker/messaging/lite"
 	"github.com/quorate/quorate/internal/broker/messaging/pop"
+	"github.com/quorate/quorate/internal/broker/messaging/visible"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/broker/topic/register"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
@@ -51,7 +51,7 @@ type Master interface {
 type Deps struct {
 	Broker       string
 	Master       Master
-	Store        *archive.Store
+	Store        *visible.Store
 	Topics       *topic.Table
 	Groups       *group.Table
 	Offsets      *offset.Table

@@ -1,4 +1,4 @@
-// Package deletion orders the deletions of topics and consumer groups against the CommitLog (docs/development/formats/deletions.md). A
+// Package deletion orders purges, and the deletions of topics and consumer groups, against the CommitLog (docs/development/formats/deletions.md). A
 // master appends a record and removes nothing until it is confirmed, so a deletion is truncated or survives like a message.
 // Replicas copy the result with the metadata. A broker that begins to lead applies the records whose result it has not copied.
 package deletion
@@ -28,8 +28,8 @@ type document struct {
 
 // Metadata is what deletions change.
 type Metadata interface {
-	// Apply carries out the record that ends at a CommitLog offset, durably. It is repeated after an error or a crash.
-	Apply(ctx context.Context, r Record, end int64) error
+	// Apply carries out the record that ends at a CommitLog offset and has a store time, durably. It is repeated after an error or a crash.
+	Apply(ctx context.Context, r Record, end, millis int64) error
 	// Unmark forgets that the deletions after a CommitLog offset were applied.
 	Unmark(after int64) error
 }
@@ -179,7 +179,7 @@ func (l *Log) applyDispatched(ctx context.Context) error {
 				return false, err
 			}
 		}
-		if err := l.deps.Metadata.Apply(ctx, s.Record, s.end); err != nil {
+		if err := l.deps.Metadata.Apply(ctx, s.Record, s.end, s.millis); err != nil {
 			return false, fmt.Errorf("apply the deletion at CommitLog offset %d: %w", s.begin, err)
 		}
 		l.applied.Store(s.end)

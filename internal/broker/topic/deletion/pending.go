@@ -34,7 +34,8 @@ type pending struct {
 	log        *Log
 	closes     []string
 	group      string
-	unread     bool // it stands for all records from begin on, which wait for a repair
+	purges     string // the topic whose waiting messages it drops; only those are held back
+	unread     bool   // it stands for all records from begin on, which wait for a repair
 	since      time.Time
 	begin, end int64 // guarded by log.mu; until the append, a lower bound and 0
 	done       chan struct{}
@@ -53,8 +54,8 @@ func (p *pending) Appended(at store.Appended) {
 	p.log.release()
 }
 
-func (l *Log) add(closes []string, group string, begin, end int64) *pending {
-	p := &pending{log: l, closes: closes, group: group, since: time.Now(), begin: begin, end: end, done: make(chan struct{})}
+func (l *Log) add(closes []string, r *Record, begin, end int64) *pending {
+	p := &pending{log: l, closes: closes, group: r.group(), purges: r.drops(), since: time.Now(), begin: begin, end: end, done: make(chan struct{})}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pending = append(l.pending, p)
@@ -64,13 +65,17 @@ func (l *Log) add(closes []string, group string, begin, end int64) *pending {
 
 // publish requires mu.
 func (l *Log) publish() {
-	closed := map[string]bool{}
+	closed, purging := map[string]bool{}, map[string]<-chan struct{}{}
 	for _, p := range l.pending {
+		if p.purges != "" {
+			purging[p.purges] = p.done
+		}
 		for _, name := range p.closes {
 			closed[name] = true
 		}
 	}
 	l.deps.Tombstones.SetPending(closed)
+	l.deps.Tombstones.SetPurging(purging)
 	l.deps.Tombstones.SetUnknown(slices.ContainsFunc(l.pending, isUnread))
 }
 
@@ -116,7 +121,7 @@ func (l *Log) Prepare() error {
 					closes = append(closes, c.Name)
 				}
 			}
-			l.add(closes, s.group(), s.begin, s.end)
+			l.add(closes, &s.Record, s.begin, s.end)
 		}
 		l.remove(nil, isUnread)
 		return nil
@@ -215,7 +220,7 @@ func (l *Log) append(ctx context.Context, r Record, request write.Request) (*pen
 	if err != nil {
 		return nil, write.Result{}, err
 	}
-	p := l.add(r.Topics, r.group(), l.deps.Store.Appended().Load(), 0)
+	p := l.add(r.Topics, &r, l.deps.Store.Appended().Load(), 0)
 	request.Guard, request.Message = p, &message.Message{
 		Topic: Topic, Body: body, BornTimestamp: time.Now().UnixMilli(), BornHost: l.deps.Host, StoreHost: l.deps.Host,
 		Rewrite: true, Relocation: true,
@@ -268,10 +273,9 @@ func (l *Log) Overdue() (overdue []string) {
 		if time.Since(p.since) < settleMax {
 			continue
 		}
-		if overdue = append(overdue, p.closes...); p.group != "" {
-			overdue = append(overdue, p.group)
-		}
+		overdue = append(append(overdue, p.closes...), p.group, p.purges)
 	}
+	overdue = slices.DeleteFunc(overdue, func(name string) bool { return name == "" })
 	slices.Sort(overdue)
 	return slices.Compact(overdue)
 }

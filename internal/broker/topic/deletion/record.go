@@ -29,6 +29,22 @@ type Record struct {
 	OffsetsOf *Subscription `json:"offsetsOf,omitempty"`
 	// Created are deleted topics that exist again from here on.
 	Created []topic.Config `json:"created,omitempty"`
+	Purge   *Purge         `json:"purge,omitempty"`
+}
+
+// Purge hides the messages of a topic that stays.
+type Purge struct {
+	Topic string `json:"topic"`
+	// Before is a store time in milliseconds that restricts the purge to earlier messages. With 0, waiting messages are dropped too.
+	Before int64 `json:"before,omitempty"`
+}
+
+// drops returns the topic whose waiting messages a purge drops, or "".
+func (r *Record) drops() string {
+	if r.Purge == nil || r.Purge.Before > 0 {
+		return ""
+	}
+	return r.Purge.Topic
 }
 
 // Subscription is one consumer group on one topic.
@@ -74,6 +90,9 @@ func (r *Record) check() (err error) {
 	}
 	if r.Group != "" {
 		err = errors.Join(err, topic.CheckExisting(r.Group))
+	}
+	if r.Purge != nil {
+		err = errors.Join(err, topic.CheckExisting(r.Purge.Topic))
 	}
 	return err
 }

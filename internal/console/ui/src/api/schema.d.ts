@@ -731,6 +731,24 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/topics/{topic}/purge": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Preview the purge of a topic */
+        get: operations["get-topics-by-topic-purge"];
+        put?: never;
+        /** Purge topic */
+        post: operations["post-topics-by-topic-purge"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/trace": {
         parameters: {
             query?: never;
@@ -1996,6 +2014,8 @@ export interface components {
              * @description How long the broker keeps the topic's messages
              */
             keptHours: number;
+            /** @description The age beyond which messages are hidden, such as 1h, or none */
+            maxAge: string;
             /** Format: int32 */
             readQueues: number;
             readable: boolean;
@@ -2204,6 +2224,8 @@ export interface components {
             broker?: string;
             /** @description Lower the read queues even if that hides unread messages */
             hideUnread?: boolean;
+            /** @description Unchanged if absent; such as 1h or 7d, or none */
+            maxAge?: string;
             /**
              * Format: int32
              * @description Unchanged if absent, like the next three
@@ -2222,6 +2244,8 @@ export interface components {
         TopicCreationBody: {
             /** @description Every cluster of the NameServer by default */
             cluster?: string;
+            /** @description Hides older messages, such as 1h or 7d */
+            maxAge?: string;
             name: string;
             /**
              * Format: int32
@@ -4151,6 +4175,8 @@ export interface operations {
                 writable?: "true" | "false";
                 /** @description Unchanged if absent; 0 for the broker's default */
                 retentionHours?: number;
+                /** @description Unchanged if absent; such as 1h or 7d, or none */
+                maxAge?: string;
             };
             header?: never;
             path: {
@@ -4198,6 +4224,74 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["PageProducer"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-topics-by-topic-purge": {
+        parameters: {
+            query?: {
+                /** @description Only the messages stored before this time, in Unix milliseconds; all, with the waiting ones, if absent */
+                before?: number;
+            };
+            header?: never;
+            path: {
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Warnings"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "post-topics-by-topic-purge": {
+        parameters: {
+            query?: {
+                /** @description Only the messages stored before this time, in Unix milliseconds; all, with the waiting ones, if absent */
+                before?: number;
+            };
+            header?: never;
+            path: {
+                topic: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Done"];
                 };
             };
             /** @description Error */

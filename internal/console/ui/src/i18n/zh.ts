@@ -37,13 +37,22 @@ export const zh = {
   'Exclude from elections': '禁止当选',
   'Excluded from elections': '已禁止当选',
   'From each broker’s file': '取自各 Broker 的配置文件',
+  'Hides older messages from consumers, such as 1h or 7d. It frees no disk space.':
+    '对消费者隐藏更早的消息，例如 1h 或 7d。不会释放磁盘空间。',
   'I accept these risks': '我接受这些风险',
+  'If empty, waiting timers, delayed messages and open transactions are dropped too.':
+    '留空时，等待中的定时消息、延迟消息和未决事务也会被丢弃。',
   'In effect': '当前值',
+  'Maximum age': '最大消息存活时间',
   'Needs a restart': '待重启',
   'No cluster settings, and no drift between brokers': '没有集群配置，各 Broker 之间也没有配置差异',
   'No other broker can take over if the master fails': '主节点故障时，没有其他 Broker 可以接管',
+  None: '无',
   'Only a restart of the brokers applies {0}': '{0} 需重启 Broker 后才会生效',
+  'Only messages stored before': '仅限此时间之前存储的消息',
   Overridden: '被本机覆盖',
+  Purge: '清空',
+  'Purged topic {0}.': '已清空主题 {0}。',
   Rejected: '已拒绝',
   'Restart them one at a time:': '请逐个重启：',
   'Set keys': '设置配置项',
@@ -52,9 +61,13 @@ export const zh = {
   'The broker keeps replicating. Until it is resumed or restarted, it is elected only if no other can be.':
     '该 Broker 继续复制数据。在恢复或重启前，仅当没有其他 Broker 可以当选时，它才会当选主节点。',
   'The change was stored.': '变更已保存。',
+  'The messages are hidden at once, and stay on disk until their files expire.':
+    '消息会立即隐藏，但在所在文件过期前仍保留在磁盘上。',
   'The next broker failure stops writes': '再有一个 Broker 故障，写入就会停止',
   'The running brokers accept this change': '运行中的 Broker 均接受此变更',
   'This change has risks': '此变更存在风险',
+  'This hides the messages and their retries from all consumers and searches. It cannot be undone. They stay on disk until their files expire.':
+    '此操作将对所有消费者和查询隐藏这些消息及其重试消息，且无法撤销。消息在所在文件过期前仍保留在磁盘上。',
   Unset: '取消设置',
   Unsupported: '不支持',
   Wanted: '目标值',

@@ -26,6 +26,19 @@ function RetentionInput({ hours }: { hours?: number }) {
   );
 }
 
+function MaxAgeInput({ age }: { age?: string }) {
+  return (
+    <Input
+      label="Maximum age"
+      name="maxAge"
+      hint="Hides older messages from consumers, such as 1h or 7d. It frees no disk space."
+      placeholder={t('None')}
+      defaultValue={age === 'none' ? '' : age}
+      maxLength={32}
+    />
+  );
+}
+
 /**
  * Previews a change. `accepted` is false while the change has warnings that the dialog has not shown for these very values.
  * It is 'confirmed' once the user has accepted them.
@@ -66,6 +79,7 @@ function CreateForm() {
       type: TYPES.find((type) => type === field('type')),
       cluster: field('cluster').trim(),
       retentionHours: Number(field('retention')),
+      maxAge: field('maxAge').trim(),
     };
     if (!(await accepted(name, { create: true, ...settings }))) return null;
     await change('post', '/topics', {}, { name, ...settings });
@@ -82,6 +96,7 @@ function CreateForm() {
         </Select>
       </div>
       <RetentionInput />
+      <MaxAgeInput />
       <Input label="Cluster" name="cluster" placeholder={t('All clusters')} />
       {banner}
     </ActionForm>
@@ -102,7 +117,7 @@ export function EditTopic({ topic, route }: EditProps) {
 export function EditTopicEverywhere({ topic, routes }: { topic: string; routes: Schemas['Route'][] }) {
   const [first] = routes;
   const settings = (r: Schemas['Route']) =>
-    [r.readQueues, r.writeQueues, r.readable, r.writable, r.retentionHours].join();
+    [r.readQueues, r.writeQueues, r.readable, r.writable, r.retentionHours, r.maxAge].join();
   return (
     first && (
       <Action label="Edit on all replica groups" subject={topic}>
@@ -130,6 +145,7 @@ function EditForm({ topic, route, everywhere, children }: EditProps & { everywhe
         writeQueues: Number(field('writeQueues')),
         readable: !!field('readable'),
         writable: !!field('writable'),
+        maxAge: field('maxAge').trim() || 'none',
       }),
       retentionHours: Number(field('retention')) === hours ? undefined : Number(field('retention')),
     };
@@ -151,6 +167,7 @@ function EditForm({ topic, route, everywhere, children }: EditProps & { everywhe
         {t('Writable')}
       </Checkbox>
       <RetentionInput hours={hours} />
+      <MaxAgeInput age={route.maxAge} />
       {banner}
     </ActionForm>
   );
@@ -174,6 +191,7 @@ function DeleteForm({ topic }: { topic: string }) {
   return (
     <ActionForm confirm="Delete" destructive disabled={typed !== topic} run={remove}>
       <p>{t('This deletes the topic with its messages and consumer offsets on all brokers. It cannot be undone.')}</p>
+      <p>{t('The messages are hidden at once, and stay on disk until their files expire.')}</p>
       <Input label="Type the topic’s name to confirm" value={typed} onChange={(e) => setTyped(e.target.value)} />
     </ActionForm>
   );

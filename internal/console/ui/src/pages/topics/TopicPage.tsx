@@ -13,6 +13,7 @@ import { format } from '../../lib/format';
 import { links, withQuery } from '../../lib/links';
 import { GroupLagTable } from '../groups/GroupLagTable';
 import { MessageBrowser } from '../messages/MessageBrowser';
+import { PurgeTopic } from './PurgeTopic';
 import { SendMessage } from './SendMessage';
 import { DeleteTopic, EditTopic, EditTopicEverywhere } from './TopicActions';
 import { SizeNote, sizeText } from './TopicSize';
@@ -23,6 +24,7 @@ export function TopicPage({ topic }: { topic: string }) {
   const query = useApi('/topics/{topic}', { topic });
   const actions = query.data && (
     <>
+      <PurgeTopic topic={topic} />
       <DeleteTopic topic={topic} />
       <Link className="button" href={withQuery('/tail', { topic })}>
         <RadioIcon />
@@ -133,6 +135,7 @@ function RouteSettings({ detail }: Props) {
           ['Readable', (r) => t(r.readable ? 'Yes' : 'No')],
           ['Writable', (r) => t(r.writable ? 'Yes' : 'No')],
           ['Retention', (r) => retention(r)],
+          ['Maximum age', (r) => (r.maxAge === 'none' ? t('None') : r.maxAge)],
           ['Attributes', (r) => r.attributes.map((a) => `${a.key}=${a.value}`).join(', '), 'wide'],
           ['Actions', (r) => <EditTopic topic={detail.name} route={r} />, 'actions'],
         ]}
