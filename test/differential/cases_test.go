@@ -166,6 +166,7 @@ var brokerCases = []request{
 	{"PULL_MESSAGE/write-only topic", pull + consumer + "topic=$writeOnly; queueId=0", "", ""},
 	{"PULL_MESSAGE/forbidden topic", pull + consumer + "topic=$forbidden; queueId=0; sysFlag=0", "", ""},
 	{"PULL_MESSAGE/no subscription", pull + popper + queue + "; sysFlag=0", "", ""},
+	{"PULL_MESSAGE/newer tags", pull + consumer + queue + "; sysFlag=0; subVersion=2", "", ""},
 	{"PULL_MESSAGE/newer subscription", pull + consumer + queue + "; sysFlag=0; subVersion=2; expressionType=SQL92", "", ""},
 	{"PULL_MESSAGE/bad SQL", pull + consumer + queue + "; expressionType=SQL92; subscription=a >", "", ""},
 	{"LITE_PULL_MESSAGE", pull + consumer + queue + "; sysFlag=20", "", ""},
