@@ -125,6 +125,7 @@ func (s *Store) dispatchRecord(r *message.Record) error {
 			return err
 		}
 	}
+	s.topicBytes.Add(r)
 	return s.dispatch(r, true)
 }
 
@@ -177,6 +178,7 @@ func (s *Store) untilCut(ctx context.Context) (context.Context, context.CancelFu
 
 // rewind takes Confirmed and Dispatched back to offset. dispatchMu is held.
 func (s *Store) rewind(offset int64) {
+	s.topicBytes.Truncate(offset)
 	s.dispatched.Rewind(offset, commitlog.ErrCut)
 	s.confirmed.Rewind(offset, commitlog.ErrCut)
 	s.last, s.dispatchReader = lastRecord{}, nil

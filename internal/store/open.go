@@ -113,6 +113,7 @@ func (s *Store) open(lock bool) error {
 		return fmt.Errorf("recover store %s: %w", s.cfg.RootDir, err)
 	}
 	s.queues.VerifyWith(entryJudge{s})
+	s.openTopicBytes()
 	if err := s.settleRefusal(refusal); err != nil {
 		return err
 	}
@@ -526,6 +527,9 @@ func (s *Store) Close() error {
 		err = s.takeCheckpoint(complete)
 	}
 	if err == nil {
+		if err := s.topicBytes.Close(); err != nil {
+			s.logger.Warn("cannot save the stored bytes of topics; the next startup counts them again", slog.Any("error", err))
+		}
 		err = checkpoint.ClearAborted(s.fsys, s.cfg.path(abortName))
 	}
 	if err != nil {

@@ -95,6 +95,7 @@ func (s *Store) runAround(ctx context.Context) error {
 	wg.Go(func() { s.runCleaner(ctx) })
 	wg.Go(func() { s.runLight(ctx) })
 	wg.Go(func() { s.runKeys(ctx) })
+	wg.Go(func() { s.topicBytes.Run(ctx) })
 	wg.Wait()
 	return nil
 }

@@ -9,11 +9,12 @@
 //   - lmq is the index of LMQs and lite topics, on the ordered table sorted. lmqoffsets converts RocketMQ's file of LMQ offsets.
 //   - checkpoint writes small files atomically, and journal persists the changes of a metadata table without rewriting it.
 //   - logsum keeps checksums of CommitLog records in side files, and filesum does that for metadata files.
+//   - topicbytes counts the bytes that each topic has in the log.
 //   - damage lists the places that are known to be damaged, until the broker has repaired them.
 //   - storefiles lists the files of a store and how each is treated, and synctime measures fsyncs.
 //
-// Its goroutines dispatch confirmed records, check the disk, apply retention, merge the LMQ index and rebuild the key index. Further ones
-// load the queues at startup. Above 1,000 records a second, dispatch pauses 1 ms between rounds, which saves wake-ups. The lock of the
+// Its goroutines dispatch confirmed records, check the disk, apply retention, merge the LMQ index, rebuild the key index and count bytes.
+// Further ones load the queues at startup. Above 1,000 records a second, dispatch pauses 1 ms between rounds, which saves wake-ups. The lock of the
 // retention reserve comes before checkpointMu.
 //
 // The least recently used log files are closed unless they have unsynced data. If a file cannot be opened, sends are refused until it can;
@@ -43,6 +44,7 @@ import (
 	"github.com/quorate/quorate/internal/store/index"
 	"github.com/quorate/quorate/internal/store/lmq"
 	"github.com/quorate/quorate/internal/store/logsum"
+	"github.com/quorate/quorate/internal/store/topicbytes"
 )
 
 // Errors of appends and reads. Match with errors.Is.
@@ -77,6 +79,7 @@ type Store struct {
 	counters   counters
 	light      *lmq.Index
 	lightSaved chan struct{} // its files may be due for a merge
+	topicBytes *topicbytes.Counter
 	epochs     *checkpoint.Epochs
 	raw        atomic.Bool // bytes of another broker's log were appended: its end may lie within a record
 

@@ -2,6 +2,8 @@
 // CommitLog and known to RocketMQ (TopicValidator, MixAll), so they never change.
 package names
 
+import "strings"
+
 // Topics.
 const (
 	Template      = "TBW102" // template of topics created by a send
@@ -110,6 +112,11 @@ func Is[T ~string | ~[]byte](topic T, trait Trait) bool {
 		}
 	}
 	return false
+}
+
+// Owner returns the name of a topic without the prefix of a retry or dead-letter topic. The rest then begins with the consumer group.
+func Owner(topic string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(topic, RetryPrefix), DeadLetterPrefix)
 }
 
 // With returns the topics that have a trait, without those that only a prefix covers.

@@ -18,6 +18,7 @@ var files = []File{
 	{Path: "config/delayOffset.json", Traits: Summed | BackedUp | SetAside, Table: "delay offsets", Requirement: RequiredOnceWritten, Field: "offsetTable"},
 	{Path: "config/messageRequestMode.json", Traits: Summed | BackedUp | SetAside, Table: "request modes"},
 	{Path: "config/quotas.json", Traits: Summed | BackedUp | SetAside, Table: "quotas"},
+	{Path: "config/storageQuotas.json", Traits: Summed | BackedUp | SetAside, Table: "quotas"},
 	{Path: "config/scaling.json", Traits: Summed | BackedUp | SetAside, Table: "scaling"},
 
 	// Other metadata. The cluster settings stay at a rejoin, because the new store is opened with them.
@@ -41,6 +42,7 @@ var files = []File{
 	{Path: "lmq", Traits: Derived | SetAside},
 	{Path: "quorate-checksums", Traits: Derived | SetAside},
 	{Path: "quorate-timers", Traits: Derived | SetAside},
+	{Path: "quorate-topic-bytes", Traits: Derived | SetAside},
 	{Path: "timerlog", Traits: Derived | SetAside},
 
 	// The identity of the member and of its log.
