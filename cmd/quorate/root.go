@@ -35,7 +35,8 @@ func newRoot() *cobra.Command {
 	cli.SetUpRoot(root)
 	root.Flags().BoolVar(&showVersion, "version", false, "print the version")
 	cli.AddHelpGroup(root, "Run servers", serve.NewStandaloneCommand(), serve.NewNamesrvCommand(), serve.NewBrokerCommand(), serve.NewControllerCommand(), serve.NewProxyCommand(), serve.NewConsoleCommand())
-	cli.AddHelpGroup(root, "Applications", manage.NewTopicCommand(), manage.NewGroupCommand(), manage.NewMessageCommand(), manage.NewACLCommand(), manage.NewQuotaCommand())
+	cli.AddHelpGroup(root, "Applications", cli.OwnShare(manage.NewTopicCommand()), cli.OwnShare(manage.NewGroupCommand()), cli.OwnShare(manage.NewMessageCommand()),
+		manage.NewACLCommand(), manage.NewQuotaCommand())
 	cli.AddHelpGroup(root, "Operations", manage.NewContextCommand(), manage.NewClusterCommand(), newBackup(), manage.NewMirrorCommand(), serve.NewConfigCommand(), newAdminCommand())
 	cli.AddHelpGroup(root, "Diagnosis", check.NewTryCommand(), check.NewDebugCommand(), manage.NewStoreCommand())
 	controllers, _, _ := root.Find([]string{"cluster", "controllers"})

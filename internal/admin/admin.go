@@ -37,6 +37,7 @@ type Client struct {
 	nameServers []string
 	proxies     []string
 	onlyGiven   bool                    // see OnlyGivenNameServers
+	ownShare    bool                    // see OwnShare
 	lmqParent   string                  // see WithLMQParent
 	responder   *atomic.Pointer[string] // the NameServer that lookups try first
 }
@@ -49,18 +50,33 @@ func New(rc *remoting.Client, nameServers []string) *Client {
 // NameServers are the addresses in use.
 func (c *Client) NameServers() []string { return slices.Clone(c.nameServers) }
 
+// OwnShare returns a client whose lists have only what the caller may see, if it may not see everything. Such a list must not be
+// used to copy or compare whole brokers.
+func (c *Client) OwnShare() *Client {
+	own := *c
+	own.ownShare = true
+	return &own
+}
+
+func (c *Client) invoker() remoting.Invoker {
+	if c.ownShare {
+		return remoting.WithField(c.remoting, protocol.FieldOwnShare, "true")
+	}
+	return c.remoting
+}
+
 // call sends one request; a JSON body of the answer is decoded into body unless that is nil.
 func (c *Client) call(ctx context.Context, addr string, req protocol.Request, send []byte, header, body any) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return requestError(operation.Invoke(ctx, c.remoting, addr, req, send, header, body), req, addr)
+	return requestError(operation.Invoke(ctx, c.invoker(), addr, req, send, header, body), req, addr)
 }
 
 // raw is call for answers that are not JSON.
 func (c *Client) raw(ctx context.Context, addr string, req protocol.Request) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	answer, err := remoting.InvokeTyped(ctx, c.remoting, addr, req, nil, nil)
+	answer, err := remoting.InvokeTyped(ctx, c.invoker(), addr, req, nil, nil)
 	if err != nil {
 		return nil, requestError(err, req, addr)
 	}

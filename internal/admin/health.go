@@ -39,7 +39,7 @@ func (c *Client) Health(ctx context.Context) ([]Problem, error) {
 }
 
 func (c *Client) problems(ctx context.Context, inv Inventory) []Problem {
-	t, notices := inv.Topology, inv.denialNotices()
+	t, notices := inv.Topology, inv.DenialNotices()
 	all := slices.DeleteFunc(append(t.Problems(), t.Warnings()...), func(p Problem) bool { return slices.Contains(notices, p) })
 	all = append(all, c.queueEndWarnings(ctx, t.Groups)...)
 	all = append(all, c.scalingWarnings(ctx, t.Groups)...)
@@ -143,7 +143,7 @@ func (t *Topology) Warnings() (all []Problem) {
 	if t.routeErr != nil {
 		all = append(all, Problem{"NameServer", "cannot read topic routes: " + t.routeErr.Error(), "wait if the NameServer has just started; otherwise check its log", false})
 	}
-	all = append(all, t.denialNotices()...)
+	all = append(all, t.DenialNotices()...)
 	for _, g := range t.Groups {
 		all = append(all, g.conditions(severityWarning)...)
 		all = append(all, t.failoverWarnings(g)...)
@@ -155,6 +155,7 @@ func (t *Topology) Warnings() (all []Problem) {
 			all = append(all, m.diskWarnings(where)...)
 			all = append(all, m.deletionWarnings(where)...)
 			all = append(all, m.retentionWarnings(where)...)
+			all = append(all, m.quotaWarnings(where)...)
 			if m.HA != nil && m.HA.Drained {
 				all = append(all, Problem{where, "the broker is drained, so it is elected only if no other member can be", "quorate cluster switchover --resume " + m.Addr, false})
 			}

@@ -64,10 +64,10 @@ func TestAGroupWithoutASpareBrokerIsReported(t *testing.T) {
 func TestHealthSaysWhatADenialByTheControllersHides(t *testing.T) {
 	g := controlledGroup(2, 0, protocol.HAPolicy{TotalReplicas: 3, InSyncReplicas: 2, MinInSync: 2})
 	topology := Topology{Groups: []*ReplicaGroup{g}, Controllers: []ControllerSet{{Err: &protocol.Error{Code: protocol.NoPermission}}}}
-	require.Contains(t, topology.denialNotices()[0].What, "their state was not checked")
+	require.Contains(t, topology.DenialNotices()[0].What, "their state was not checked")
 
 	g.unlisted = true // as with a master of 0.3
-	require.Contains(t, topology.denialNotices()[0].What, "may go unnoticed")
+	require.Contains(t, topology.DenialNotices()[0].What, "may go unnoticed")
 	require.Contains(t, topology.failoverWarnings(g)[0].What, "only 2 of its 3 brokers")
 
 	g.listErr = protocol.Errorf(protocol.ServiceNotAvailable, "no leader")

@@ -44,7 +44,7 @@ func (t *Topology) eachControllerList(fn func(where string, set *ControllerSet, 
 // Notices reports what could not be checked, outdated address lists, placements that depend on one zone, and certificates that
 // expire soon. Nothing fails because of them yet.
 func (inv *Inventory) Notices() (all []Problem) {
-	all = inv.denialNotices()
+	all = inv.DenialNotices()
 	for _, s := range inv.Controllers {
 		all = append(all, s.peerListNotices()...)
 	}

@@ -36,10 +36,25 @@ func (c *Client) RemoveTopic(ctx context.Context, cluster, topic string) (later 
 	if err != nil {
 		return nil, err
 	}
+	if targets == nil {
+		return nil, c.checkWithdrawn(ctx, cluster, topic)
+	}
 	if later, err = c.tell(ctx, targets, &protocol.DeleteTopicFromNamesrvRequest{Topic: topic, ClusterName: cluster}); err != nil {
 		return later, fmt.Errorf("topic %s is deleted on the brokers; repeat the deletion to remove its route: %w", topic, err)
 	}
 	return later, nil
+}
+
+// checkWithdrawn fails unless the masters have removed the route of a deleted topic themselves, which release 0.5 and RocketMQ do not.
+func (c *Client) checkWithdrawn(ctx context.Context, cluster, topic string) error {
+	route, err := c.Route(ctx, topic)
+	if err == nil && slices.ContainsFunc(route.BrokerDatas, func(b protocol.BrokerData) bool { return cluster == "" || b.Cluster == cluster }) {
+		return fmt.Errorf("topic %s is deleted on the brokers, but a NameServer still has its route; repeat the deletion with the cluster key (--cluster-key-file)", topic)
+	}
+	if Is(err, protocol.TopicNotExist) {
+		return nil
+	}
+	return err
 }
 
 // RemoveRetryRoutes follows the deletion of a consumer group. It removes the route of each of its retry topics that no master has any more.
@@ -80,8 +95,12 @@ func (c *Client) removeStaleRoute(ctx context.Context, topic string) error {
 	return err
 }
 
+// checkDeletion returns no NameServers for a caller who may not change them.
 func (c *Client) checkDeletion(ctx context.Context, cluster, topic string) ([]*entryPoint, error) {
 	targets, err := c.changeableNameServers(ctx)
+	if Is(err, protocol.NoPermission) {
+		targets, err = nil, nil
+	}
 	if err != nil || c.onlyGiven {
 		return targets, err
 	}

@@ -1,17 +1,19 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/conf/units"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 )
 
-// Quota holds the limits of a topic, consumer group or user, per second and per broker.
+// Quota holds the limits of a topic, consumer group or user at one broker.
 type Quota = protocol.Quota
 
 // QuotaChange sets the limits that are not nil. 0 removes a limit.
@@ -30,12 +32,30 @@ func (c *Client) Quotas(ctx context.Context, addr string) (protocol.QuotaList, e
 	return c.quotaCall(ctx, addr, &protocol.ListQuotasRequest{})
 }
 
-// SetQuota sets all four limits of a quota at a master.
+// SetQuota sets all limits of a quota at a master.
 func (c *Client) SetQuota(ctx context.Context, addr string, q Quota) error {
 	_, err := c.quotaCall(ctx, addr, &QuotaChange{
 		Resource: q.Resource, SendRate: &q.SendRate, SendBytes: &q.SendBytes, ReceiveRate: &q.ReceiveRate, ReceiveBytes: &q.ReceiveBytes,
+		StoredBytes: &q.StoredBytes, Topics: &q.Topics, Queues: &q.Queues,
 	})
 	return err
+}
+
+// QuotaRisks says where a change would refuse sends at once, because more is stored than it allows. It changes nothing.
+func (c *Client) QuotaRisks(ctx context.Context, cluster, broker string, change QuotaChange) (risks []string, _ error) {
+	if change.StoredBytes == nil || *change.StoredBytes == 0 {
+		return nil, nil
+	}
+	groups, err := c.quotaGroups(ctx, cluster, broker)
+	change.DryRun = new(true)
+	rows, failed := c.quotaRound(ctx, groups, &change)
+	for _, q := range rows {
+		if q.UsedBytes >= q.StoredBytes {
+			risks = append(risks, fmt.Sprintf("%s stores %s at %s, so a limit of %s refuses its sends until older messages expire",
+				q.Resource, units.FormatSize(q.UsedBytes), cmp.Or(q.BrokerName, q.Address), units.FormatSize(q.StoredBytes)))
+		}
+	}
+	return risks, errors.Join(err, errors.Join(slices.DeleteFunc(failed, func(err error) bool { return !refused(err) })...))
 }
 
 // DeleteQuota deletes a quota at a master.
@@ -48,6 +68,9 @@ func (c *Client) quotaCall(ctx context.Context, addr string, req protocol.Reques
 	err = c.call(ctx, addr, req, nil, nil, &list)
 	if Is(err, protocol.RequestCodeNotSupported) {
 		err = &explainedError{fmt.Sprintf("the broker at %s does not support quotas; upgrade it, or select another replica group with -b", addr), err}
+	}
+	if change, sets := req.(*QuotaChange); sets && err == nil && change.Apply(Quota{}).LimitsStorage() && !slices.ContainsFunc(list.Quotas, Quota.LimitsStorage) {
+		return protocol.QuotaList{}, protocol.Errorf(protocol.InvalidParameter, "the broker at %s ignores limits of stored bytes, topics and queues; upgrade it", addr)
 	}
 	return list, err
 }
@@ -142,4 +165,23 @@ func (c *Client) quotaRound(ctx context.Context, groups []protocol.BrokerData, r
 	}
 	slices.SortStableFunc(rows, func(a, b GroupQuota) int { return strings.Compare(a.Resource, b.Resource) })
 	return rows, missed
+}
+
+// QuotaIsUnused reports whether the brokers that stored a quota all lack its topic, group or user. A failed lookup counts as found.
+func (c *Client) QuotaIsUnused(ctx context.Context, rows []GroupQuota) bool {
+	return len(rows) > 0 && !slices.ContainsFunc(rows, func(q GroupQuota) bool {
+		switch kind, name, _ := strings.Cut(q.Resource, ":"); {
+		case strings.HasSuffix(name, protocol.QuotaDefault):
+			return true
+		case kind == "Topic":
+			_, err := c.TopicConfig(ctx, q.Address, name)
+			return !Is(err, protocol.TopicNotExist)
+		case kind == "Group":
+			has, err := c.HasGroup(ctx, q.Address, name)
+			return has || err != nil
+		default:
+			users, err := c.Users(ctx, q.Address, name)
+			return err != nil || slices.ContainsFunc(users, func(u protocol.UserInfo) bool { return u.Username == name })
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/base/fastjson"
 	"github.com/quorate/quorate/internal/cluster/inventory"
+	"github.com/quorate/quorate/internal/cluster/operation"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 )
@@ -27,10 +28,20 @@ func sorted(l protocol.TopicList) []string {
 	return slices.Compact(l.TopicList)
 }
 
-// Topics lists all topics a NameServer knows.
+// Topics lists all topics that a NameServer knows. If that is denied, a client of OwnShare lists the caller's topics at the brokers.
 func (c *Client) Topics(ctx context.Context) ([]string, error) {
 	l, err := c.lookUp[protocol.TopicList](ctx, &protocol.GetAllTopicListFromNameServerRequest{})
-	return sorted(l), err
+	if !c.ownShare || !Is(err, protocol.NoPermission) {
+		return sorted(l), err
+	}
+	sizes, _, missed := c.BrokerTopics(ctx)
+	if missed != nil && len(sizes) == 0 {
+		return nil, errors.Join(err, missed)
+	} else if missed != nil {
+		operation.Warnf(ctx, "some topics may be missing: %v", missed)
+	}
+	maps.DeleteFunc(sizes, func(_ string, size TopicSize) bool { return size.Deleted })
+	return slices.Sorted(maps.Keys(sizes)), nil
 }
 
 // SystemTopics lists the topics a broker made for itself.

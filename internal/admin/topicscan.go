@@ -53,14 +53,8 @@ func (c *Client) scanTopics(ctx context.Context, topics []string, read func(topi
 	return failed
 }
 
-// TopicSize is a topic's extent on all replica groups.
-type TopicSize struct {
-	Brokers, Queues int
-	Messages        int64 // retained
-	Err             error // why the counts are incomplete
-}
-
-// TopicSizes counts the replica groups, read queues and retained messages of topics.
+// TopicSizes counts the replica groups, read queues and retained messages of topics, with a request for each. It is for brokers
+// without BrokerTopics.
 func (c *Client) TopicSizes(ctx context.Context, topics []string) map[string]TopicSize {
 	var mu sync.Mutex
 	sizes := map[string]TopicSize{}

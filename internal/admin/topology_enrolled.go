@@ -45,8 +45,8 @@ func (g *ReplicaGroup) markOutOfSync() {
 	}
 }
 
-// denialNotices says what was not checked because the Controllers denied access.
-func (t *Topology) denialNotices() []Problem {
+// DenialNotices says what was not checked because the Controllers denied access.
+func (t *Topology) DenialNotices() []Problem {
 	if !t.deniedByControllers() {
 		return nil
 	}

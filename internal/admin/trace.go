@@ -81,6 +81,9 @@ func (c *Client) traceByKey(ctx context.Context, traceTopic, key string, limits 
 		err = &explainedError{fmt.Sprintf("trace topic %s does not exist: set traceTopicEnable=true on a broker and enable tracing in the clients; "+
 			"with ACL, each client also needs a rule: quorate acl rule set USER Pub Topic:%[1]s", traceTopic), err}
 	}
+	if Is(err, protocol.NoPermission) && traceTopic == TraceTopic {
+		err = fmt.Errorf("%w; that topic has every team's traces, so give your clients a trace topic of their own, and name it with --trace-topic", err)
+	}
 	if err != nil && len(found) == 0 {
 		return Trace{}, err
 	}

@@ -6,6 +6,9 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/access"
 	"github.com/quorate/quorate/internal/broker/access/users"
+	"github.com/quorate/quorate/internal/broker/topic"
+	"github.com/quorate/quorate/internal/protocol"
+	"github.com/quorate/quorate/internal/remoting"
 	"github.com/quorate/quorate/internal/security/audit"
 )
 
@@ -27,4 +30,8 @@ func (b *Broker) openAccess(host netip.AddrPort) (err error) {
 	}
 	b.access, err = access.Open(b.cfg.Auth, deps)
 	return err
+}
+
+func (b *Broker) creatorOf(conn *remoting.Conn, cmd *protocol.Command) topic.Creator {
+	return b.access.CreatorOf(conn, cmd)
 }

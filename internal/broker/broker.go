@@ -300,9 +300,10 @@ func (b *Broker) openTables() (err error) {
 	if b.modes, err = pop.OpenModes(b.store); err != nil {
 		return err
 	}
-	if b.quotas, err = quota.Open(b.cfg.Live.Quota, b.store); err != nil {
+	if b.quotas, err = quota.Open(b.cfg.Live.Quota, b.store, b.store.TopicBytes(), b.topics.Queues); err != nil {
 		return err
 	}
+	b.topics.LimitBy(b.quotas)
 	if err = b.dropDeletedOffsets(); err != nil {
 		return err
 	}
@@ -453,7 +454,8 @@ func (b *Broker) openHandlers(host netip.AddrPort) error {
 	b.producing = produce.New(p, b.cfg.Live.Produce, produce.Deps{
 		Topics: b.topics, Groups: b.groups, Clients: b.clients, Writer: b.pipeline, Records: b.messages, Meter: b.meter, Replica: b.role.Replica, NoReplica: b.role.NoReplica,
 		Parked: b.parked, Gate: &b.sendGate, Logical: b.logical, Dedup: b.dedup, Timers: b.timers, Tombstones: b.topics.Tombstones(), Logger: b.component("produce"),
-		Light: b.light, Namespaces: b.namespaces, Throttle: produce.Throttle{Table: b.quotas, Trusted: b.access.Trusted, Writable: b.pipeline.Writable},
+		Light: b.light, Namespaces: b.namespaces, CreatorOf: b.creatorOf,
+		Throttle: produce.Throttle{Table: b.quotas, Trusted: b.access.Trusted, Writable: b.pipeline.Writable},
 	})
 	var missing func(context.Context, string)
 	if b.authority != nil || b.role.Replica() {

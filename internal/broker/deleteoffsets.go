@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/quorate/quorate/internal/broker/consumer/group"
 	"github.com/quorate/quorate/internal/broker/core/paging"
@@ -12,6 +13,7 @@ import (
 	systemnames "github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 // deleteOffsets is QUORATE_DELETE_OFFSETS. It writes a deletion record even if this master has no such offsets, because a replica may.
@@ -23,13 +25,18 @@ func (b deletions) deleteOffsets(ctx context.Context, call remoting.Call[protoco
 	if err := b.popping.AwaitState(ctx); err != nil { // loading it restores the offsets of POP consumers
 		return nil, err
 	}
-	found := protocol.DeletedOffsets{Queues: len(b.offsets.Offsets(s.Group, s.Topic)), RetryTopics: b.popping.OwnRetryTopics(s.Group, s.Topic)}
+	offsets := map[string]int64{}
+	for id, offset := range b.offsets.Offsets(s.Group, s.Topic) {
+		offsets[fmt.Sprintf("offset.%s.%d", s.Topic, id)] = offset
+	}
+	found := protocol.DeletedOffsets{Queues: len(offsets), RetryTopics: b.popping.OwnRetryTopics(s.Group, s.Topic)}
 	if call.Header.DryRun {
 		return paging.Reply(found, nil)
 	}
 	if err := b.deleting.Delete(ctx, deletion.Record{OffsetsOf: &s, Topics: found.RetryTopics}); err != nil {
 		return nil, err
 	}
+	audit.Changed(call.Caller(), "Group:"+s.Group, offsets, struct{}{})
 	if late := b.popping.OwnRetryTopics(s.Group, s.Topic); len(late) > 0 { // an invisible time has ended meanwhile
 		if err := b.deleting.Delete(ctx, deletion.Record{Topics: late}); err != nil {
 			return nil, protocol.Errorf(protocol.SystemError, "the offsets are deleted, but not the retry topics %v; repeat the deletion", late)

@@ -41,6 +41,7 @@ func (b *Broker) newExporter() (*exporter.Server, error) {
 		Light:      b.light,
 		Timers:     b.timers,
 		Quotas:     b.quotas,
+		TopicBytes: b.store.TopicBytes(),
 		Retention:  b.retentionMetrics,
 		Conditions: b.conditions,
 		Shed:       b.deps.Shed,

@@ -12,6 +12,7 @@ import (
 	systemnames "github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 // hidingState has only what is derived from the topic table, which has the purges themselves.
@@ -37,10 +38,21 @@ func (b deletions) purge(ctx context.Context, call remoting.Call[protocol.PurgeT
 	if err := b.checkPurge(r.Topic, r.BeforeMillis); err != nil || r.DryRun {
 		return &remoting.Reply{}, err
 	}
+	before := b.purgedUntil(r.Topic)
 	if err := b.deleting.Delete(ctx, deletion.Record{Purge: &deletion.Purge{Topic: r.Topic, Before: r.BeforeMillis}}); err != nil {
 		return nil, err
 	}
+	audit.Changed(call.Caller(), "Topic:"+r.Topic, before, b.purgedUntil(r.Topic))
 	return &remoting.Reply{}, tables(b).Tell(ctx)
+}
+
+// purgedUntil describes the last purge of a topic for the audit log.
+func (b deletions) purgedUntil(name string) map[string]string {
+	p, purged := b.topics.Snapshot().Purged[name]
+	if !purged {
+		return map[string]string{}
+	}
+	return map[string]string{"purgedBefore": time.UnixMilli(p.Millis).UTC().Format(time.RFC3339Nano)}
 }
 
 func (b deletions) checkPurge(name string, before int64) error {

@@ -44,11 +44,11 @@ func (b *Broker) Routes() [][]remoting.Route {
 			Static: names{b.topics, b.groups}.static, Members: b.clients, Filtered: b.filtered, Starts: consumerStarts{b}, FirstStarts: b.firstStarts,
 		}).Routes(),
 		(&topic.Handlers{
-			Table: b.topics, Queues: topicQueues{b.statistics(), b}, Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
-			Dependents: popCleanup{b}, Log: b.topicDeletions(), Backlogs: backlogs{b}, Retentions: b.tier, Master: deletions{b}, Updates: updateLog{b},
+			Table: b.topics, Queues: topicQueues{b.statistics(), b}, Bytes: b.store.TopicBytes(), Progress: b.offsets, Announcer: b.registrar, Replicas: tables{b}, Meter: b.meter, BrokerName: name,
+			Dependents: popCleanup{b}, Log: b.topicDeletions(), Backlogs: backlogs{b}, Retentions: b.tier, Master: deletions{b},
 		}).Routes(),
 		b.scaling.Fence((&group.Handlers{
-			Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}, Log: b.groupDeletions(), Updates: updateLog{b},
+			Table: b.groups, Progress: b.offsets, Replicas: tables{b}, Meter: b.meter, Dependents: popCleanup{b}, Log: b.groupDeletions(),
 		}).Routes()),
 		(&clients.Handlers{
 			Registry: b.clients, Progress: b.offsets, Records: b.messages, BrokerName: name, BrokerAddr: b.addr,
@@ -58,7 +58,7 @@ func (b *Broker) Routes() [][]remoting.Route {
 		b.inspectRoutes(),
 		(&resolve.Handlers{
 			Topics: b.topics, Groups: b.groups, Announcer: b.registrar, Replicas: tables{b}, Replica: b.role.Replica, BrokerName: name,
-			BodyBytesMax: b.cfg.Store.MaxMessageSize,
+			BodyBytesMax: b.cfg.Store.MaxMessageSize, CreatorOf: b.creatorOf,
 		}).Routes(),
 		(&inspect.Handlers{
 			Self: inspect.Identity{

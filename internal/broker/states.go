@@ -47,7 +47,7 @@ func (b *Broker) modeState() derived {
 // quotaState has no run: Broker.Run starts that goroutine later, so that it stops while the ports are open.
 func (b *Broker) quotaState() derived {
 	return derived{
-		name: "quotas", files: []backedUpFile{{name: "quotas.json"}},
+		name: "quotas", files: []backedUpFile{{name: "quotas.json"}, {name: "storageQuotas.json"}}, runtime: b.quotaRuntime,
 		table: &metasync.Source{Request: &protocol.ListQuotasRequest{}, Paged: true, Optional: true, Table: b.quotas},
 	}
 }

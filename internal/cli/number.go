@@ -22,7 +22,7 @@ func parseSize(text string, unitBytes int64) (int64, error) {
 	}
 	bytes, err := units.ParseSize(text)
 	if err == nil && bytes%unitBytes != 0 {
-		return 0, fmt.Errorf("use a multiple of %s", Size(unitBytes))
+		return 0, fmt.Errorf("use a multiple of %s", units.FormatSize(unitBytes))
 	}
 	return bytes / unitBytes, err
 }

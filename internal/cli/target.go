@@ -139,7 +139,11 @@ func WithGroup(cmd *cobra.Command, name string, fn func(ctx context.Context, g b
 		return err
 	}
 	rc := remoting.NewClient(connection, ClientLogger(cmd))
-	err = fn(WithWarnings(cmd), backupadmin.Group{Name: name, Admin: admin.New(rc, t.Addrs).WithProxies(t.Proxies), Client: rc})
+	a := admin.New(rc, t.Addrs).WithProxies(t.Proxies)
+	if usesOwnShare(cmd) {
+		a = a.OwnShare()
+	}
+	err = fn(WithWarnings(cmd), backupadmin.Group{Name: name, Admin: a, Client: rc})
 	if closeErr := rc.Close(); err == nil {
 		err = closeErr
 	}

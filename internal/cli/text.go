@@ -33,17 +33,6 @@ func BrokerCount(n int) string {
 	return fmt.Sprintf("%d brokers", n)
 }
 
-// Size writes a number of bytes for people.
-func Size(bytes int64) string {
-	size, unit := float64(bytes), "B"
-	for _, larger := range []string{"KiB", "MiB", "GiB", "TiB"} {
-		if size >= 1024 {
-			size, unit = size/1024, larger
-		}
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + unit
-}
-
 // QueueRange names the messages of a queue from first to last, inclusive.
 func QueueRange(topic string, queueID int32, first, last int64) string {
 	if first == last {

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/ha"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 // metadata answers on every Controller: brokers find the leader by it.
@@ -229,6 +230,7 @@ func (s *Server) cleanBrokerData(ctx context.Context, c remoting.Call[protocol.C
 }
 
 func (s *Server) updateConfig(ctx context.Context, c remoting.Call[protocol.UpdateControllerConfigRequest]) (*remoting.Reply, error) {
+	defer audit.WatchConfig(c.Caller(), "Controller", s.settings.live.Text)()
 	if _, err := s.settings.live.Update(ctx, s.settings.fixed.FS, c.Body); err != nil {
 		if change, refused := errors.AsType[*conf.ChangeError](err); refused {
 			s.logger.Warn("configuration update rejected", "remote", c.Conn.RemoteAddr(), "error", err)

@@ -25,12 +25,12 @@ func accessRules() clustergate.Rules {
 		protocol.CodeGetBrokerMemberGroup: clustergate.Lookup,
 		protocol.CodeQuorateServerState:   clustergate.Lookup,
 
-		protocol.CodeGetAllTopicListFromNameServer:    clustergate.List,
-		protocol.CodeGetTopicsByCluster:               clustergate.List,
+		protocol.CodeGetAllTopicListFromNameServer:    clustergate.Topics,
+		protocol.CodeGetTopicsByCluster:               clustergate.Topics,
 		protocol.CodeGetSystemTopicListFromNameServer: clustergate.List,
-		protocol.CodeGetUnitTopicList:                 clustergate.List,
-		protocol.CodeGetHasUnitSubTopicList:           clustergate.List,
-		protocol.CodeGetHasUnitSubUnunitTopicList:     clustergate.List,
+		protocol.CodeGetUnitTopicList:                 clustergate.Topics,
+		protocol.CodeGetHasUnitSubTopicList:           clustergate.Topics,
+		protocol.CodeGetHasUnitSubUnunitTopicList:     clustergate.Topics,
 		protocol.CodeGetKVConfig:                      clustergate.List,
 		protocol.CodeGetKVListByNamespace:             clustergate.List,
 
@@ -60,6 +60,7 @@ func (s *Server) newGate(logger *slog.Logger) (remoting.Gate, error) {
 	cfg := s.settings.fixed
 	return clustergate.New(clustergate.Config{
 		Rules: accessRules(), Cluster: cfg.TLS.Cluster(), AdminFile: cfg.AdminFile, Hosts: s.hosts, Public: readsInventory, Identify: s.identify,
+		RestrictTopics: cfg.RestrictTopicLists,
 	}, logger)
 }
 

@@ -3,6 +3,7 @@ package namesrv
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/fastjson"
@@ -46,6 +47,9 @@ func (s *Server) registerBroker(_ context.Context, c remoting.Call[protocol.Regi
 		s.table.DoubtGroup(r.Name)
 	}
 	out, err := s.table.Register(time.Now(), r)
+	if deleted := c.Command.Ext.Get(protocol.ExtRegisterDeleted); err == nil && !out.Stale && r.ID == route.MasterID && deleted != "" {
+		s.table.Withdraw(r.Name, strings.Split(deleted, ","))
+	}
 	if err == nil && !out.Stale && !repeated {
 		s.brokersChanged()
 	}

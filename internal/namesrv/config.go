@@ -33,6 +33,8 @@ type Config struct {
 	AdminFile string `conf:"clusterAdminFile"`
 	// AnonymousFrom lists the hosts besides this one that are served without credentials; ours.
 	AnonymousFrom string `conf:"allowAnonymousFrom"`
+	// RestrictTopicLists serves the lists of topics only to those who may read the whole cluster; ours.
+	RestrictTopicLists bool `conf:"restrictTopicLists"`
 
 	Reloadable
 

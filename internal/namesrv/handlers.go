@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/base/fastjson"
+	"github.com/quorate/quorate/internal/cluster/clustersettings"
 	"github.com/quorate/quorate/internal/cluster/diagnostics"
 	"github.com/quorate/quorate/internal/cluster/inventory"
 	"github.com/quorate/quorate/internal/cluster/keyroute"
@@ -17,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/observe/exporter"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 // Routes are all requests of a NameServer.
@@ -228,10 +230,25 @@ func (s *Server) addWritePerm(_ context.Context, c remoting.Call[protocol.AddWri
 }
 
 func (s *Server) putKV(ctx context.Context, c remoting.Call[protocol.PutKVConfigRequest]) (*remoting.Reply, error) {
+	defer s.auditSettings(c.Caller(), c.Header.Namespace, c.Header.Key)()
 	if err := s.kv.put(ctx, c.Header.Namespace, c.Header.Key, c.Header.Value); err != nil {
 		return nil, err
 	}
 	return &remoting.Reply{}, nil
+}
+
+// auditSettings returns a function that reports how an entry has changed, if it has cluster settings. Other values may be secret.
+func (s *Server) auditSettings(caller any, namespace, cluster string) (report func()) {
+	if namespace != clustersettings.Namespace {
+		return func() {}
+	}
+	read := func() clustersettings.Values {
+		text, _ := s.kv.get(namespace, cluster)
+		document, _ := clustersettings.Parse(text) // brokers ignore an invalid one
+		return document.Values.With(nil)
+	}
+	before := read()
+	return func() { audit.Changed(caller, "Cluster:"+cluster, before, read()) }
 }
 
 func (s *Server) getKV(_ context.Context, c remoting.Call[protocol.GetKVConfigRequest]) (*remoting.Reply, error) {
@@ -243,6 +260,7 @@ func (s *Server) getKV(_ context.Context, c remoting.Call[protocol.GetKVConfigRe
 }
 
 func (s *Server) deleteKV(ctx context.Context, c remoting.Call[protocol.DeleteKVConfigRequest]) (*remoting.Reply, error) {
+	defer s.auditSettings(c.Caller(), c.Header.Namespace, c.Header.Key)()
 	if err := s.kv.remove(ctx, c.Header.Namespace, c.Header.Key); err != nil {
 		return nil, err
 	}
@@ -261,6 +279,7 @@ func (s *Server) getKVList(_ context.Context, c remoting.Call[protocol.GetKVList
 }
 
 func (s *Server) updateConfig(ctx context.Context, c remoting.Call[protocol.UpdateNameServerConfigRequest]) (*remoting.Reply, error) {
+	defer audit.WatchConfig(c.Caller(), "NameServer", s.settings.live.Text)()
 	live, err := s.settings.live.Update(ctx, s.fs, c.Body)
 	if err != nil {
 		s.logger.Warn("configuration update refused", "remote", c.Conn.RemoteAddr(), "error", err)

@@ -207,6 +207,7 @@ func clusterTypes() []RequestType {
 		{Request: &MarkResentRequest{}},
 		{Request: &DeleteOffsetsRequest{}, ResponseBody: &DeletedOffsets{}},
 		{Request: &PurgeTopicRequest{}},
+		{Request: &ListTopicSizesRequest{}, ResponseBody: &TopicSizeList{}},
 	}
 }
 

@@ -216,6 +216,8 @@ const (
 	CodeQuorateDeleteOffsets RequestCode = 29155
 	CodeQuoratePurgeTopic    RequestCode = 29156
 
+	CodeQuorateListTopicSizes RequestCode = 29157
+
 	CodeQuorateListOpenPorts RequestCode = 29070
 
 	CodeQuorateLogChecksums RequestCode = 29080

@@ -223,6 +223,8 @@ var requestNames = map[RequestCode]string{
 	CodeQuorateDeleteOffsets: "QUORATE_DELETE_OFFSETS",
 	CodeQuoratePurgeTopic:    "QUORATE_PURGE_TOPIC",
 
+	CodeQuorateListTopicSizes: "QUORATE_LIST_TOPIC_SIZES",
+
 	CodeQuorateListOpenPorts: "QUORATE_LIST_OPEN_PORTS",
 
 	CodeQuorateLogChecksums: "QUORATE_LOG_CHECKSUMS",

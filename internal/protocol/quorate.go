@@ -273,3 +273,6 @@ type EventListItem struct {
 // ExtRegisterPart is an ext field of REGISTER_BROKER whose body is not the broker's whole topic table: "i/n" for part i of n,
 // counted from 1, or "0/0" for changed topics only, if any. RocketMQ ignores it.
 const ExtRegisterPart = "quoratePart"
+
+// ExtRegisterDeleted is an ext field of a master's REGISTER_BROKER, with the comma-separated topics that it has deleted.
+const ExtRegisterDeleted = "quorateDeleted"

@@ -40,8 +40,11 @@ type Identity struct {
 	FileEnforced   bool   `json:"fileEnforced,omitempty"` // plain_acl.yml is in force instead of the stored users
 	FileInvalid    bool   `json:"fileInvalid,omitempty"`  // its last edit could not be loaded
 	ForProxy       bool   `json:"forProxy,omitempty"`     // the broker checks more than usual, because a proxy requires it
+	OwnShareOnly   bool   `json:"ownShareOnly,omitempty"` // the caller may not list the cluster; see FieldOwnShare
 	Super          bool   `json:"super"`
 	Username       string `json:"username"` // empty unless a signature was verified
+	// CannotCreate has Topic or Group if no rule lets the caller create any.
+	CannotCreate []string `json:"cannotCreate,omitempty"`
 }
 
 // CheckAccessRequest is QUORATE_CHECK_ACCESS. Checking another user needs Get on the cluster.

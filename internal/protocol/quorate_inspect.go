@@ -30,7 +30,8 @@ type ClientEntry struct {
 
 // ListMembersRequest is QUORATE_LIST_MEMBERS: a page of a broker's online consumer groups, with each member's settings.
 type ListMembersRequest struct {
-	After string `ext:"after"` // the last group of the previous page
+	After    string `ext:"after"`           // the last group of the previous page
+	OwnShare bool   `ext:"quorateOwnShare"` // FieldOwnShare
 }
 
 func (*ListMembersRequest) Code() RequestCode { return CodeQuorateListMembers }

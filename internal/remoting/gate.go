@@ -52,6 +52,9 @@ func (x *Exchange) Diverted() bool { return x.gated.diverted }
 // SetCaller records the identity that a Gate has established.
 func (x *Exchange) SetCaller(caller any) { x.gated.caller = caller }
 
+// Caller returns the value of SetCaller, or nil.
+func (x *Exchange) Caller() any { return x.gated.caller }
+
 // Caller returns the value of Exchange.SetCaller, or nil.
 func (c Call[H]) Caller() any {
 	if c.exchange == nil {

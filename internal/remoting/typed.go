@@ -54,3 +54,16 @@ func JSONReply(body any) (*Reply, error) {
 	text, err := fastjson.Marshal(body)
 	return &Reply{Body: text}, err
 }
+
+// WithField returns an Invoker that adds a header field to each request.
+func WithField(next Invoker, key, value string) Invoker { return fieldAdder{next, key, value} }
+
+type fieldAdder struct {
+	next       Invoker
+	key, value string
+}
+
+func (a fieldAdder) Invoke(ctx context.Context, addr string, cmd *protocol.Command) (*protocol.Command, error) {
+	cmd.Ext = cmd.Ext.Add(a.key, a.value)
+	return a.next.Invoke(ctx, addr, cmd)
+}

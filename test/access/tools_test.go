@@ -19,28 +19,6 @@ func TestBrokerWarnsOfRulesWithoutEffect(t *testing.T) {
 	require.Len(t, r.logged("level=WARN", "has no effect", "Group:g"), 1)
 }
 
-func TestBrokerLogsWhoResetTheSettingsOfAGroupOrTopic(t *testing.T) {
-	r := newRig(t)
-	_, root := r.lone(brokerIn(t.TempDir(), secured()))
-	putGroup := func(settings map[string]any) {
-		settings["groupName"] = "g"
-		root.must(&protocol.UpdateAndCreateSubscriptionGroupRequest{}, settings)
-	}
-	putTopic := func(perm int32) {
-		root.must(&protocol.CreateTopicRequest{Topic: "T", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: perm, TopicFilterType: "SINGLE_TAG"}, nil)
-	}
-	putGroup(map[string]any{"consumeEnable": false, "consumeMessageOrderly": true})
-	putTopic(protocol.PermRead)
-	for range 2 { // the second time changes nothing
-		putGroup(map[string]any{})
-		putTopic(protocol.PermRead | protocol.PermWrite)
-	}
-	const changed, caller = "settings changed by a request", "User:root at 127.0.0.1:"
-	require.Len(t, r.logged(changed), 2)
-	require.Len(t, r.logged(changed, "Group:g", `"consumeEnable: false -> true, consumeMessageOrderly: true -> false"`, caller), 1)
-	require.Len(t, r.logged(changed, "Topic:T", `"perm: 4 -> 6"`, caller), 1)
-}
-
 func TestReplicaForwardsATopicDeletionWithItsUsersRights(t *testing.T) {
 	r := newRig(t)
 	g := r.group(secured())

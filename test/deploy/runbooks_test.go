@@ -48,6 +48,7 @@ func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	r := startRunbooks(t)
 	r.keepResourcesInFiles()
+	r.addTeam()
 	r.findAndSkipMessages()
 	r.resendDeadLetters()
 	require.Contains(t, r.run("maintenance.md", "Switch the master"), "is drained")
@@ -55,6 +56,16 @@ func TestRunbooks(t *testing.T) {
 	r.loseControllers()
 	r.loseDisks()
 	r.acceptLoss()
+}
+
+func (r runbooks) addTeam() {
+	require.Regexp(r.t, `(?s)SEND_OK.*Topic:store-\*`, r.run("teams.md", "Add a team"))
+	require.Equal(r.t, []string{"TOPIC", "KIND", "store-orders", "user"}, strings.Fields(r.admin.sh("quorate topic ls --all --context store")))
+	out, listed := r.admin.try("quorate admin topicList -n mq1:8080 --context store")
+	require.False(r.t, listed, out)
+	require.Contains(r.t, out, "restrictTopicLists")
+	r.admin.sh("quorate topic delete store-orders --yes --context store")
+	r.run("quotas.md", "Limit storage")
 }
 
 func (r runbooks) keepResourcesInFiles() {

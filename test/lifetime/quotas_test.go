@@ -20,7 +20,7 @@ const quotaRule = "a confirmed change of a quota stays in effect"
 var limited = []string{"Topic:" + busyTopic, "Topic:" + idleTopic, "Group:" + runningGroup, "Group:*"}
 
 // limits is a quota without its resource. The zero value is no quota.
-type limits struct{ sendRate, sendBytes, receiveRate int64 }
+type limits struct{ sendRate, sendBytes, receiveRate, storedBytes int64 }
 
 // quotas is the operator of a replica group's quotas. The ledger checks the clients that they slow down.
 type quotas struct {
@@ -52,9 +52,10 @@ func (q *quotas) set(r *rand.Rand) bool {
 	resource, target := pick(r, limited[0], pick(r, limited...)), q.target(r)
 	l := limits{receiveRate: 10 + r.Int64N(40)}
 	if strings.HasPrefix(resource, "Topic:") {
-		l = pick(r, limits{sendRate: 1 + r.Int64N(3)}, limits{sendBytes: 20 + r.Int64N(200)}, limits{sendRate: 1, receiveRate: 100})
+		l = pick(r, limits{sendRate: 1 + r.Int64N(3)}, limits{sendBytes: 20 + r.Int64N(200)}, limits{sendRate: 1, receiveRate: 100},
+			limits{sendRate: 2, storedBytes: 1<<40 + r.Int64N(100)})
 	}
-	change := admin.QuotaChange{Resource: resource, SendRate: &l.sendRate, SendBytes: &l.sendBytes, ReceiveRate: &l.receiveRate}
+	change := admin.QuotaChange{Resource: resource, SendRate: &l.sendRate, SendBytes: &l.sendBytes, ReceiveRate: &l.receiveRate, StoredBytes: &l.storedBytes}
 	set := q.change(r, resource, l, target, func(ctx context.Context) error {
 		_, err := q.admin.SetClusterQuota(ctx, clusterName, target, change)
 		return err
@@ -128,7 +129,7 @@ func (q *quotas) read(addr string) (map[string]limits, error) {
 	list, err := q.admin.Quotas(q.Context(), addr)
 	found := map[string]limits{}
 	for _, quota := range list.Quotas {
-		found[quota.Resource] = limits{quota.SendRate, quota.SendBytes, quota.ReceiveRate}
+		found[quota.Resource] = limits{quota.SendRate, quota.SendBytes, quota.ReceiveRate, quota.StoredBytes}
 	}
 	return found, err
 }

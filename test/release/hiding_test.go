@@ -36,6 +36,8 @@ func TestHidingWaitsForEveryReplicaAndNoStoredValueHides(t *testing.T) {
 	require.ErrorContains(t, c.admin.PurgeTopic(ctx, brokers[0].addr, purge), "older Quorate release")
 	require.ErrorContains(t, c.admin.PutTopic(ctx, brokers[0].addr, topic, admin.MaxAgeChange(time.Hour)), "older Quorate release")
 	require.ErrorContains(t, c.admin.PurgeTopic(ctx, brokers[1].addr, purge), "Quorate 0.5")
+	quota := admin.Quota{Resource: "Topic:Orders", StoredBytes: 1 << 30}
+	require.ErrorContains(t, c.admin.SetQuota(ctx, brokers[0].addr, quota), "older Quorate release")
 
 	upgrade(brokers[1])
 	upgrade(brokers[2])
@@ -50,6 +52,13 @@ func TestHidingWaitsForEveryReplicaAndNoStoredValueHides(t *testing.T) {
 		return err
 	})
 	require.Equal(t, "old", c.bodiesThrough("Orders", "old")[0])
+	c.onMaster(func(addr string) error {
+		err := c.admin.SetQuota(ctx, addr, quota)
+		if list, failed := c.admin.Quotas(ctx, addr); err == nil && (failed != nil || list.Usage[quota.Resource].UsedBytes == 0) {
+			err = errors.Join(failed, errors.New("the records of the previous release are not counted"))
+		}
+		return err
+	})
 
 	c.onMaster(func(addr string) error { return c.admin.PurgeTopic(ctx, addr, purge) })
 	eventually(t, func() error { return c.send(&client.Message{Topic: "Orders", Body: []byte("new")}) })

@@ -25,6 +25,7 @@ func Export(ctx context.Context, c settingschange.Cluster) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.noteOwnShare(ctx)
 	root := &yaml.Node{Kind: yaml.MappingNode}
 	add := func(name string, n *yaml.Node) {
 		if len(n.Content) > 0 {
@@ -41,11 +42,13 @@ func Export(ctx context.Context, c settingschange.Cluster) ([]byte, error) {
 	if err := s.incomplete(); err != nil {
 		return nil, fmt.Errorf("%w\nthe export would be %w, so nothing was written", err, admin.ErrIncomplete)
 	}
-	status, err := s.Status(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the cluster settings: %w", err)
+	if !s.ownShareOnly {
+		status, err := s.Status(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the cluster settings: %w", err)
+		}
+		add(settingsKey, textMapping(status.Values))
 	}
-	add(settingsKey, textMapping(status.Values))
 	if len(s.static) > 0 {
 		operation.Warnf(ctx, "static topics are not exported: %s", strings.Join(slices.Sorted(maps.Keys(s.static)), ", "))
 	}

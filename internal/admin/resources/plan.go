@@ -61,6 +61,9 @@ func NewPlan(ctx context.Context, c settingschange.Cluster, files *Files, listOt
 	if err != nil {
 		return nil, err
 	}
+	if listOthers {
+		s.noteOwnShare(ctx)
+	}
 	p := &Plan{survey: s, files: files, listOthers: listOthers, stored: map[string]bool{}, done: map[string]bool{}, callers: map[string]string{}}
 	if err := p.planSettings(ctx); err != nil {
 		return nil, err

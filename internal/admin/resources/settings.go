@@ -34,7 +34,7 @@ func (p *parser) parseSettings(n *yaml.Node) {
 }
 
 func (p *Plan) planSettings(ctx context.Context) error {
-	if len(p.files.settings) == 0 && !p.listOthers {
+	if len(p.files.settings) == 0 && (!p.listOthers || p.ownShareOnly) {
 		return nil
 	}
 	status, err := p.Status(ctx)

@@ -31,6 +31,8 @@ type survey struct {
 	// brokers has the names of all replica groups, including the stopped ones.
 	brokers []string
 	masters []master
+	// ownShareOnly means that the caller is a team, which cannot read the users and settings.
+	ownShareOnly bool
 
 	mu sync.Mutex
 	// missed has the reason for each replica group that cannot be read or changed. It gets no further request.
@@ -65,6 +67,17 @@ func newSurvey(ctx context.Context, c settingschange.Cluster) (*survey, error) {
 		}
 	}
 	return s, nil
+}
+
+// noteOwnShare precedes a listing of all resources. A failure leaves the denials to the requests that follow.
+func (s *survey) noteOwnShare(ctx context.Context) {
+	if len(s.masters) == 0 {
+		return
+	}
+	if id, err := s.Admin.WhoAmI(ctx, s.masters[0].addr); err == nil && id.OwnShareOnly {
+		s.ownShareOnly = true
+		operation.Warnf(ctx, "without Get on the cluster, only the topics, consumer groups and quotas of user %s are listed", id.Username)
+	}
 }
 
 func (s *survey) isBroker(name string) bool { return slices.Contains(s.brokers, name) }
@@ -113,6 +126,8 @@ func (k kind[T]) readAll(ctx context.Context, s *survey, optional bool) (map[str
 			err = nil
 		case optional && errors.Is(err, errNoUsers):
 			operation.Warnf(ctx, "the users of %s are left out: %v", m.name, err)
+			err = nil
+		case optional && s.ownShareOnly && admin.Is(err, protocol.NoPermission):
 			err = nil
 		case admin.Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported), errors.Is(err, errNoUsers):
 			refused = fmt.Errorf("cannot read the %s of %s: %w", k.section, m.name, err)

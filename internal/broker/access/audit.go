@@ -2,12 +2,10 @@ package access
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/conf"
 	"github.com/quorate/quorate/internal/protocol"
+	"github.com/quorate/quorate/internal/security/acl"
 	"github.com/quorate/quorate/internal/security/audit"
 )
 
@@ -29,9 +27,9 @@ func (k *check) entry() audit.Entry {
 	return e
 }
 
-// auditChange logs the request with its outcome.
-func (k *check) auditChange() {
-	e, cmd := k.entry(), &k.x.Command
+// auditChange logs the request with its outcome, and with the changes that its handler reports.
+func (k *check) auditChange(d declaration) {
+	r, cmd := &audit.Request{Entry: k.entry(), Quiet: d.dryRuns && string(k.field("dryRun")) == "true"}, &k.x.Command
 	var details []string
 	for _, f := range cmd.Ext[:min(len(cmd.Ext), auditedItemsMax)] {
 		key := string(f.Key)
@@ -39,23 +37,25 @@ func (k *check) auditChange() {
 			details = append(details, fmt.Sprintf("%.64s=%.300s", key, f.Value))
 		}
 	}
-	k.x.SetCaller(k)
-	k.x.OnResponse(func(result protocol.ResponseCode) {
-		// Only an accepted update is free of secrets, because no secret key is reloadable.
-		if k.code() == protocol.CodeUpdateBrokerConfig && result == protocol.Success {
-			values, _ := conf.Parse("request", cmd.Body) // the handler has parsed it
-			for _, key := range slices.Sorted(maps.Keys(values)) {
-				details = append(details, key+"="+values[key].Text)
-			}
-		}
-		e.Detail = strings.TrimSpace(strings.Join(append(details, k.note), " "))
-		k.deps.Audit.Change(e, result)
-	})
+	r.Detail = strings.Join(details, " ")
+	k.x.SetCaller(r)
+	log := k.deps.Audit
+	k.x.OnResponse(func(result protocol.ResponseCode) { log.Finish(r, result) })
 }
 
-// note adds text to the audit entry of a request, given its remoting.Call.Caller.
-func note(audited any, format string, args ...any) {
-	if k, ok := audited.(*check); ok {
-		k.note = fmt.Sprintf(format, args...)
+// auditedUser returns a user's settings and rules for the audit log. password stands for the secret.
+func auditedUser(account *protocol.Account, password string) any {
+	if account == nil {
+		return nil
 	}
+	u, err := acl.NewUser(*account)
+	if err != nil {
+		return err.Error()
+	}
+	info := u.Account().User
+	settings := map[string]string{"userType": info.UserType, "userStatus": info.UserStatus, "password": password}
+	for _, rule := range u.Rules {
+		settings["rule "+rule.Policy+" "+rule.Resource.String()] = rule.String()
+	}
+	return settings
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
 	"github.com/quorate/quorate/internal/security/acl"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 // Routes are the requests about users and policies. A replica forwards changes, because `mqadmin -c` sends them to every broker.
@@ -50,6 +51,7 @@ func apply[H any](ctx context.Context, c *Control, call remoting.Call[H], name s
 	who, _ := c.identify(call.Conn, call.Command)
 	limited := c.levelOf(call.Command) > levelOpen && !who.super()
 	forbidden := protocol.Errorf(protocol.NoPermission, "only a superuser may create, change or delete a superuser")
+	var before, after *protocol.Account
 	claim, err := c.Users.Change(ctx, name, func(old *acl.User) (*protocol.Account, error) {
 		if limited && old != nil && old.Super {
 			return nil, forbidden
@@ -65,8 +67,17 @@ func apply[H any](ctx context.Context, c *Control, call remoting.Call[H], name s
 		if err != nil {
 			return nil, err
 		}
+		if before, after = nil, account; old != nil {
+			before = new(old.Account())
+		}
 		return account, c.checkLockout(old, account)
 	})
+	if password := "(hidden)"; err == nil {
+		if before != nil && after != nil && before.User.Password != after.User.Password {
+			password = "(changed)"
+		}
+		audit.Changed(call.Caller(), "User:"+name, auditedUser(before, "(hidden)"), auditedUser(after, password))
+	}
 	return &remoting.Reply{Claim: claim}, err
 }
 
@@ -75,7 +86,6 @@ func userOf[H any](call remoting.Call[H]) (user protocol.UserInfo, err error) {
 	if fastjson.UnmarshalWithin(call.Body, &user, call.Keep) != nil {
 		return user, protocol.Errorf(protocol.InvalidParameter, "the body must be a JSON object with password, userType and userStatus")
 	}
-	note(call.Caller(), "userType=%.8s userStatus=%.8s setsPassword=%t", user.UserType, user.UserStatus, user.Password != "")
 	return user, nil
 }
 
@@ -160,7 +170,6 @@ func (c *Control) putRules(ctx context.Context, call remoting.Call[protocol.Crea
 	if err := checkDenials(rules, c.Users.All()[name]); err != nil {
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
-	note(call.Caller(), "username=%s rules=%d %q", name, len(rules), rules[:min(len(rules), auditedItemsMax)])
 	reply, err := apply(ctx, c, call, name, modify(name, func(old *acl.User, account *protocol.Account) {
 		account.Policies = acl.Policies(append(acl.Without(old.Rules, rules...), rules...))
 	}))

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/security/plain"
 )
 
-// Config has RocketMQ's access control keys and four of Quorate's. See docs/security.md.
+// Config has RocketMQ's access control keys and five of Quorate's. See docs/security.md.
 type Config struct {
 	Authentication          bool   `conf:"authenticationEnabled"`
 	Authorization           bool   `conf:"authorizationEnabled"`
@@ -34,6 +34,8 @@ type Config struct {
 	AlternateCredentials string `conf:"aclAlternateInnerCredentials,secret"`
 	TrustedProxies       string `conf:"aclTrustedProxies"`
 	AnonymousFrom        string `conf:"allowAnonymousFrom"`
+
+	CreationNeedsPermission bool `conf:"autoCreateTopicNeedsPermission"`
 }
 
 // parsed is the meaning of a Config's texts. A field is empty if its text is invalid.

@@ -2,7 +2,7 @@
 // declares for its code. It also serves the requests that manage users and policies.
 //
 // Below it, users replicates the users and their policies through the CommitLog, and quota limits the rates of topics, consumer groups
-// and users.
+// and users, and what topics store.
 //
 // A goroutine reloads the ACL file on a timer.
 package access

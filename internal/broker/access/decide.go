@@ -1,6 +1,7 @@
 package access
 
 import (
+	"bytes"
 	"net/netip"
 
 	"github.com/quorate/quorate/internal/message/names"
@@ -68,6 +69,10 @@ func (c *Control) decide(who caller, n need, source netip.Addr) verdict {
 	if n.fallback != 0 && (rule == nil || rule.Deny && rule.Actions&n.fallback != 0) {
 		// A broad Deny of all actions must not hide a narrower Allow of the fallback.
 		rule = user.Index.Decide(n.kind, n.name, n.actions|n.fallback, source)
+	}
+	if group, dead := bytes.CutPrefix(n.name, []byte(names.DeadLetterPrefix)); rule == nil && dead && n.kind == acl.Topic {
+		n.kind, n.name = acl.Group, group // the rights on a consumer group cover its dead letters
+		return c.decide(who, n, source)
 	}
 	switch {
 	case rule == nil:

@@ -22,8 +22,7 @@ type check struct {
 	level   level
 	who     caller
 	needs   []need
-	invalid error  // the needs could not be determined
-	note    string // a handler's addition to the audit entry
+	invalid error // the needs could not be determined
 }
 
 // Gate is the remoting.Gate of the broker's ports.
@@ -73,7 +72,7 @@ func (k *check) run(d declaration) *remoting.Reply {
 		}
 	}
 	if d.audited {
-		k.detach().auditChange()
+		k.auditChange(d)
 	}
 	return nil
 }
@@ -117,6 +116,9 @@ func (k *check) authorize(d declaration) *remoting.Reply {
 	}
 	if k.invalid != nil {
 		return replyOf(k.invalid)
+	}
+	if d.shared && k.admitToShare() {
+		return nil
 	}
 	if d.record != nil && !k.who.super() {
 		k.x.Precheck(k.detach().recordCheck(d.record))

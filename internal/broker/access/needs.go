@@ -3,9 +3,11 @@ package access
 import (
 	"bytes"
 	"errors"
+	"strconv"
 
 	"github.com/quorate/quorate/internal/base/fastjson"
 	topics "github.com/quorate/quorate/internal/broker/topic"
+	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
 	"github.com/quorate/quorate/internal/security/acl"
@@ -77,6 +79,27 @@ func poppedFrom(groupName, name []byte) []byte {
 		return rest[1:]
 	}
 	return name
+}
+
+// puller requires Sub on the consumer group of a pull, except for a tool that reads without committing an offset.
+func puller(k *check) {
+	const commitsOffset = 1 // a bit of sysFlag
+	name := k.field("consumerGroup")
+	if string(name) == names.ResentGroup {
+		if flags, err := strconv.Atoi(string(k.field("sysFlag"))); err == nil && flags&commitsOffset == 0 {
+			return
+		}
+	}
+	k.require(acl.Group, name, acl.Sub)
+}
+
+// offsetOwner requires a right on the consumer group of an offset, except for the record of which dead letters have been resent.
+func offsetOwner(actions acl.Action) collector {
+	return func(k *check) {
+		if name := k.field("consumerGroup"); string(name) != names.ResentGroup || !bytes.HasPrefix(k.field("topic"), []byte(names.DeadLetterPrefix)) {
+			k.require(acl.Group, name, actions)
+		}
+	}
 }
 
 func acknowledgement(k *check) {

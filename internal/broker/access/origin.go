@@ -17,12 +17,6 @@ func (c *Control) User(conn *remoting.Conn, cmd *protocol.Command) string {
 	return ""
 }
 
-// Caller describes the origin of a request for the log: its verified user, if any, and its address.
-func (c *Control) Caller(conn *remoting.Conn, cmd *protocol.Command) string {
-	who, _ := c.identify(conn, cmd)
-	return who.String() + " at " + c.describeAddress(conn, cmd)
-}
-
 // describeAddress names the caller's address and, if the request was forwarded, that of the connection.
 func (c *Control) describeAddress(conn *remoting.Conn, cmd *protocol.Command) string {
 	switch source := c.source(conn, cmd); {

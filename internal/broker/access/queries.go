@@ -146,6 +146,16 @@ func (c *Control) whoAmI(_ context.Context, call remoting.Call[protocol.WhoAmIRe
 		if id.Super = who.super(); who.user != nil {
 			id.Username, id.Super = who.user.Name, who.user.Super
 		}
+		list := need{kind: acl.Cluster, name: c.cluster, actions: acl.Get | acl.List}
+		id.OwnShareOnly = id.Authorization && !c.decide(who, list, c.source(call.Conn, call.Command)).allowed
+		for name, kind := range map[string]acl.Kind{"Topic": acl.Topic, "Group": acl.Group} {
+			creates := func(r acl.Rule) bool {
+				return !r.Deny && r.Actions&acl.Create != 0 && (r.Resource.Kind == kind || r.Resource.Kind == acl.Any)
+			}
+			if id.Authorization && who.user != nil && !who.super() && !slices.ContainsFunc(who.user.Rules, creates) {
+				id.CannotCreate = append(id.CannotCreate, name)
+			}
+		}
 	}
 	return remoting.JSONReply(id)
 }

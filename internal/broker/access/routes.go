@@ -20,6 +20,8 @@ const (
 type declaration struct {
 	class     class
 	audited   bool // logged with its outcome
+	dryRuns   bool // with the header field dryRun, the request changes nothing and is not logged
+	shared    bool // a user without the right may ask for a share.Share of the response
 	polls     bool // checked again after a long poll
 	registers bool // the handler keeps the caller, to push messages to it later
 	quiet     bool // unsigned attempts are routine, and are denied without an audit entry
@@ -39,7 +41,7 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeEndTransaction:     messaging().onRecord("commitLogOffset", acl.Pub),
 
 	// Consumers.
-	protocol.CodePullMessage:                messaging(topic("topic", acl.Sub), group("consumerGroup", acl.Sub)).longPoll(),
+	protocol.CodePullMessage:                messaging(topic("topic", acl.Sub), puller).longPoll(),
 	protocol.CodeLitePullMessage:            messaging(topic("topic", acl.Sub), group("consumerGroup", acl.Sub)).longPoll(),
 	protocol.CodePopMessage:                 messaging(topic("topic", acl.Sub), group("consumerGroup", acl.Sub)).longPoll(),
 	protocol.CodeNotification:               messaging(topic("topic", acl.Sub), group("consumerGroup", acl.Sub)).longPoll(),
@@ -56,8 +58,8 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeUnlockBatchMQ:              messaging(body(locks)),
 	protocol.CodeResolveClient:              messaging(resolution),
 	protocol.CodeGetConsumerListByGroup:     messaging(group("consumerGroup", acl.Sub|acl.Get)),
-	protocol.CodeQueryConsumerOffset:        messaging(topic("topic", acl.Sub|acl.Get), group("consumerGroup", acl.Sub|acl.Get)),
-	protocol.CodeUpdateConsumerOffset:       messaging(topic("topic", acl.Sub|acl.Update), group("consumerGroup", acl.Sub|acl.Update)),
+	protocol.CodeQueryConsumerOffset:        messaging(topic("topic", acl.Sub|acl.Get), offsetOwner(acl.Sub|acl.Get)),
+	protocol.CodeUpdateConsumerOffset:       messaging(topic("topic", acl.Sub|acl.Update), offsetOwner(acl.Sub|acl.Update)),
 	protocol.CodeSearchOffsetByTimestamp:    messaging(topic("topic", acl.Get, acl.Sub)),
 	protocol.CodeGetMaxOffset:               messaging(topic("topic", acl.Get, acl.Sub)),
 	protocol.CodeGetMinOffset:               messaging(topic("topic", acl.Get, acl.Sub)),
@@ -81,7 +83,7 @@ var declared = map[protocol.RequestCode]declaration{
 
 	// Dead letters.
 	protocol.CodeQuorateListResent: query(topic("topic", acl.Sub|acl.Get)),
-	protocol.CodeQuorateMarkResent: query(topic("topic", acl.Sub|acl.Update), group("consumerGroup", acl.Sub|acl.Update)),
+	protocol.CodeQuorateMarkResent: query(topic("topic", acl.Sub|acl.Update), offsetOwner(acl.Sub|acl.Update)),
 
 	// Topics.
 	protocol.CodeUpdateAndCreateTopic:       change(topic("topic", acl.Create)),
@@ -97,8 +99,8 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeUpdateAndCreateSubscriptionGroup:     change(body(newGroup)),
 	protocol.CodeUpdateAndCreateSubscriptionGroupList: change(body(newGroups)),
 	protocol.CodeDeleteSubscriptionGroup:              change(group("groupName", acl.Delete)),
-	protocol.CodeQuoratePurgeTopic:                    change(topic("topic", acl.Delete)),
-	protocol.CodeQuorateDeleteOffsets:                 change(group("group", acl.Delete)),
+	protocol.CodeQuoratePurgeTopic:                    change(topic("topic", acl.Delete)).withDryRun(),
+	protocol.CodeQuorateDeleteOffsets:                 change(group("group", acl.Delete)).withDryRun(),
 	protocol.CodeSetMessageRequestMode:                change(body(requestMode)),
 	protocol.CodeInvokeBrokerToResetOffset:            change(topic("topic", acl.Update), group("group", acl.Update)),
 	protocol.CodeUpdateAndGetGroupForbidden:           change(topic("topic", acl.Update), group("group", acl.Update)),
@@ -115,16 +117,16 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodePollingInfo:                          query(topic("topic", acl.Get), group("consumerGroup", acl.Get)),
 
 	// The broker as a whole.
-	protocol.CodeGetAllTopicConfig:             query(cluster(acl.Get | acl.List)),
-	protocol.CodeGetAllSubscriptionGroupConfig: query(cluster(acl.Get | acl.List)),
-	protocol.CodeGetSystemTopicListFromBroker:  query(cluster(acl.Get | acl.List)),
-	protocol.CodeGetBrokerConfig:               query(cluster(acl.Get)),
+	protocol.CodeGetAllTopicConfig:             list(acl.Get | acl.List),
+	protocol.CodeGetAllSubscriptionGroupConfig: list(acl.Get | acl.List),
+	protocol.CodeGetSystemTopicListFromBroker:  list(acl.Get | acl.List),
+	protocol.CodeGetBrokerConfig:               list(acl.Get),
 	protocol.CodeGetBrokerRuntimeInfo:          query(cluster(acl.Get)),
 	protocol.CodeGetAllConsumerOffset:          query(cluster(acl.Get)),
 	protocol.CodeGetAllDelayOffset:             query(cluster(acl.Get)),
 	protocol.CodeGetTimerCheckPoint:            query(cluster(acl.Get)),
 	protocol.CodeGetTimerMetrics:               query(cluster(acl.Get)),
-	protocol.CodeGetAllMessageRequestMode:      query(cluster(acl.Get)),
+	protocol.CodeGetAllMessageRequestMode:      list(acl.Get),
 	protocol.CodeGetProducerConnectionList:     query(cluster(acl.Get)),
 	protocol.CodeGetAllProducerInfo:            query(cluster(acl.Get)),
 	protocol.CodeViewBrokerStatsData:           query(cluster(acl.Get)),
@@ -135,13 +137,13 @@ var declared = map[protocol.RequestCode]declaration{
 	protocol.CodeQuorateExplainAck:             query(cluster(acl.Get)),
 	protocol.CodeQuorateListOpenPorts:          query(cluster(acl.Get)),
 	protocol.CodeQuorateListEvents:             query(cluster(acl.Get)),
-	protocol.CodeQuorateListParked:             query(cluster(acl.Get)),
+	protocol.CodeQuorateListParked:             list(acl.Get),
 	protocol.CodeQuorateQueueEnds:              query(cluster(acl.Get)),
-	protocol.CodeQuorateListTimers:             query(cluster(acl.Get)),
-	protocol.CodeQuorateListClients:            query(cluster(acl.Get)),
-	protocol.CodeQuorateListMembers:            query(cluster(acl.Get)),
-	protocol.CodeQuorateListBacklogs:           query(cluster(acl.Get)),
-	protocol.CodeQuorateListTransactions:       query(cluster(acl.Get)),
+	protocol.CodeQuorateListTimers:             list(acl.Get),
+	protocol.CodeQuorateListClients:            list(acl.Get),
+	protocol.CodeQuorateListMembers:            list(acl.Get),
+	protocol.CodeQuorateListBacklogs:           list(acl.Get),
+	protocol.CodeQuorateListTransactions:       list(acl.Get),
 	protocol.CodeQuorateConfigSources:          query(cluster(acl.Get)),
 	protocol.CodeQuorateCheckConfig:            query(cluster(acl.Update)),
 	protocol.CodeUpdateBrokerConfig:            change(cluster(acl.Update)),
@@ -156,10 +158,12 @@ var declared = map[protocol.RequestCode]declaration{
 
 	protocol.CodeQuorateTierStatus: query(cluster(acl.Get)),
 
+	protocol.CodeQuorateListTopicSizes: list(acl.Get | acl.List),
+
 	// Quotas.
-	protocol.CodeQuorateListQuotas:  query(cluster(acl.Get)),
-	protocol.CodeQuorateSetQuota:    change(cluster(acl.Update)),
-	protocol.CodeQuorateDeleteQuota: change(cluster(acl.Update)),
+	protocol.CodeQuorateListQuotas:  list(acl.Get),
+	protocol.CodeQuorateSetQuota:    change(cluster(acl.Update)).withDryRun(),
+	protocol.CodeQuorateDeleteQuota: change(cluster(acl.Update)).withDryRun(),
 
 	// Mirrors. Their appends bypass the checks of a send.
 	protocol.CodeQuorateMirrorStatus: query(cluster(acl.Get)),
@@ -224,6 +228,16 @@ func query(needs ...collector) declaration { return declaration{class: classAdmi
 
 func change(needs ...collector) declaration {
 	return declaration{class: classAdmin, audited: true, needs: needs}
+}
+
+// list is a query whose handler applies a share.Share.
+func list(actions acl.Action) declaration {
+	return declaration{class: classAdmin, shared: true, needs: []collector{cluster(actions)}}
+}
+
+func (d declaration) withDryRun() declaration {
+	d.dryRuns = true
+	return d
 }
 
 func (d declaration) longPoll() declaration {

@@ -4,6 +4,7 @@
 //   - sendgate refuses sends to a retiring replica group or a paused topic, and tombstone refuses writes to a deleted topic.
 //   - parked sets aside the records that a background task can never deliver.
 //   - meter counts messages and requests, and event keeps the broker's recent history for operators.
+//   - share restricts a list to the names that its caller may see.
 //   - limit has the size limits that several handlers share, and wallclock notices a wrong clock.
 //
 // The other packages support a replicated state, such as timers, POP or users, which is derived from CommitLog records:

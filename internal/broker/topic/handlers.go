@@ -15,12 +15,15 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/logread"
 	"github.com/quorate/quorate/internal/broker/core/meter"
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/message/hiding"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/protocol/static"
 	"github.com/quorate/quorate/internal/protocol/topicsize"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
+	"github.com/quorate/quorate/internal/store/topicbytes"
 )
 
 // Queues knows what the store holds of a topic (store.Store).
@@ -30,7 +33,6 @@ type Queues interface {
 	DeleteTopic(topic string) error
 	CleanUnusedTopics(keep map[string]bool) (int, error)
 	Appended() *watermark.Watermark
-	QueueSize(topic string, queueID int32) (topicsize.Size, error)
 }
 
 // Progress forgets the consumer offsets of a topic (offset.Table).
@@ -56,6 +58,7 @@ type Replicas interface {
 type Handlers struct {
 	Table      *Table
 	Queues     Queues
+	Bytes      *topicbytes.Counter
 	Progress   Progress
 	Announcer  Announcer
 	Replicas   Replicas
@@ -70,12 +73,6 @@ type Handlers struct {
 	// Retentions is optional.
 	Retentions Retentions
 	Master     Master
-	Updates    UpdateLog
-}
-
-// UpdateLog records how a request has changed a topic or consumer group that existed. before and after are its Config.
-type UpdateLog interface {
-	Updated(conn *remoting.Conn, cmd *protocol.Command, resource string, before, after any)
 }
 
 // Master is what a replica knows about its master.
@@ -122,6 +119,7 @@ func (h *Handlers) Routes() []remoting.Route {
 		remoting.Handle(remoting.Admin, h.all),
 		remoting.Handle(remoting.Query, h.one),
 		remoting.Handle(remoting.Admin, h.stats),
+		remoting.Handle(remoting.Admin, h.sizes),
 		remoting.Handle(remoting.Admin, h.system),
 		remoting.Handle(remoting.Admin, h.cleanUnused),
 	}
@@ -141,31 +139,29 @@ func (h *Handlers) update(ctx context.Context, call remoting.Call[protocol.Creat
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	c.Attributes = changes
-	if err := h.request(ctx, call.Conn, call.Command, []Config{c}); err != nil {
+	if err := h.request(ctx, call.Caller(), call.Command, []Config{c}); err != nil {
 		return nil, err
 	}
 	return &remoting.Reply{}, h.replicate(ctx, []Config{c})
 }
 
 // request carries out and logs the updates of a request.
-func (h *Handlers) request(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command, cs []Config) error {
-	before := make([]*Config, len(cs))
+func (h *Handlers) request(ctx context.Context, caller any, cmd *protocol.Command, cs []Config) error {
+	before := map[string]*Config{}
 	for i := range cs {
-		before[i] = h.Table.Get(cs[i].Name)
+		before[cs[i].Name] = h.Table.Get(cs[i].Name)
 	}
-	if err := h.wish(ctx, cs, hidesUnread(cmd)); err != nil {
+	if err := h.wish(ctx, cs, hidesUnread(cmd), h.Table.admit); err != nil {
 		return err
 	}
-	for i, old := range before {
-		if now := h.Table.Get(cs[i].Name); old != nil && now != nil {
-			h.Updates.Updated(conn, cmd, "Topic:"+now.Name, *old, *now)
-		}
+	for name, old := range before {
+		audit.Changed(caller, "Topic:"+name, old, h.Table.Get(name))
 	}
 	return nil
 }
 
 // wish is Table.wish, after the deletions that are in progress. Unless hideUnread is set, it keeps unread messages readable.
-func (h *Handlers) wish(ctx context.Context, cs []Config, hideUnread bool) error {
+func (h *Handlers) wish(ctx context.Context, cs []Config, hideUnread bool, admit func(*edit) error) error {
 	var shrinks []shrink
 	for i := range cs {
 		if h.Log != nil {
@@ -183,14 +179,14 @@ func (h *Handlers) wish(ctx context.Context, cs []Config, hideUnread bool) error
 	if err := h.checkShrinks(shrinks); err != nil {
 		return err
 	}
-	if err := h.Table.wish(cs); err != nil {
+	if err := h.Table.wish(cs, admit); err != nil {
 		return err
 	}
 	return h.undoLateShrinks(ctx, shrinks)
 }
 
 // wish creates or updates topics for an operator, all or none. Their attributes are signed changes.
-func (t *Table) wish(cs []Config) error {
+func (t *Table) wish(cs []Config, admit func(*edit) error) error {
 	return t.change(func(e *edit) error {
 		for _, c := range cs {
 			if err := t.check(&c); err != nil {
@@ -214,7 +210,7 @@ func (t *Table) wish(cs []Config) error {
 			}
 			e.put(normal(c))
 		}
-		return nil
+		return admit(e)
 	})
 }
 
@@ -265,7 +261,7 @@ func (h *Handlers) updateList(ctx context.Context, call remoting.Call[protocol.C
 	for i := range b.Topics {
 		b.Topics[i].Attributes = signed(b.Topics[i].Attributes)
 	}
-	if err := h.request(ctx, call.Conn, call.Command, b.Topics); err != nil {
+	if err := h.request(ctx, call.Caller(), call.Command, b.Topics); err != nil {
 		return nil, err
 	}
 	return &remoting.Reply{}, h.replicate(ctx, b.Topics)
@@ -298,6 +294,7 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 		return nil, protocol.Errorf(protocol.InvalidParameter, "%v", err)
 	}
 	var err error
+	before := h.Table.Get(name)
 	switch {
 	case h.Log != nil:
 		err = h.Log.DeleteTopic(ctx, name)
@@ -312,6 +309,7 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 	if err != nil {
 		return nil, err
 	}
+	audit.Changed(call.Caller(), "Topic:"+name, before, nil)
 	h.Announcer.Await(ctx, h.Table.changes.Load())
 	return &remoting.Reply{}, h.Replicas.Tell(ctx)
 }
@@ -329,10 +327,15 @@ type tableBody struct {
 
 // all is GET_ALL_TOPIC_CONFIG, in pages by name when the caller asks for them.
 func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllTopicConfigRequest]) (*remoting.Reply, error) {
-	if cursor := call.Command.Ext.Get(changelog.ExtCursor); cursor != "" {
+	own, limited := share.Of(call.Caller())
+	if cursor := call.Command.Ext.Get(changelog.ExtCursor); cursor != "" && !limited {
 		return h.page(cursor)
 	}
 	v := h.Table.view()
+	if limited {
+		part := &Snapshot{Version: v.Snapshot.Version, Topics: share.Pick(v.Snapshot.Topics, own.Topic)}
+		v = paging.NewView(part, part.Topics)
+	}
 	s := v.Snapshot
 	topics := s.Topics
 	if r, live := call.Header, h.Table.live.Load(); r.TopicSeq != nil && live.SplitMetadata {
@@ -402,7 +405,7 @@ func (h *Handlers) stats(_ context.Context, call remoting.Call[protocol.GetTopic
 		b.OffsetTable[protocol.MessageQueue{Topic: name, BrokerName: h.BrokerName, QueueID: q}] = bounds
 	}
 	if call.Command.Ext.Get(topicsize.Field) == "true" {
-		return h.statsWithSize(b)
+		return h.statsWithSize(name, b)
 	}
 	return paging.Reply(b, nil)
 }

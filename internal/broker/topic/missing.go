@@ -11,7 +11,7 @@ func (h *Handlers) CreateMissing(ctx context.Context, topics []Config) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	if err := h.wish(ctx, missing, false); err != nil {
+	if err := h.wish(ctx, missing, false, admitAll); err != nil {
 		return err
 	}
 	return h.replicate(ctx, missing)

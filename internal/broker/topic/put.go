@@ -8,13 +8,13 @@ import (
 )
 
 // Put creates or updates topics as an operator's request does, and waits for the NameServers but not for the replicas. It adds
-// attributes and removes none.
+// attributes and removes none. No quota refuses it.
 func (h *Handlers) Put(ctx context.Context, cs []Config) error {
 	cs = slices.Clone(cs)
 	for i := range cs {
 		cs[i].Attributes = signed(cs[i].Attributes)
 	}
-	if err := h.wish(ctx, cs, false); err != nil {
+	if err := h.wish(ctx, cs, false, admitAll); err != nil {
 		return err
 	}
 	h.Announcer.Await(ctx, h.Table.changes.Load())

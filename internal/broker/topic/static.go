@@ -50,7 +50,7 @@ func (h *Handlers) PutStatic(ctx context.Context, c Config, attributes string, f
 			return err
 		}
 		e.put(normal(c))
-		return nil
+		return h.Table.admit(e)
 	})
 }
 

@@ -140,6 +140,7 @@ type Table struct {
 	mappingsStale bool // RocketMQ's file may differ from the entries, so the next change writes it; guarded by turn
 
 	tombstones  tombstone.Set
+	limits      Limits      // nil: none
 	recreations Recreations // nil: they are not recorded
 
 	mu       sync.RWMutex // modifying state or log takes turn and mu; reading takes either
@@ -147,6 +148,7 @@ type Table struct {
 	log      *changelog.Log
 	snapshot atomic.Pointer[paging.View[Snapshot]] // copy of state; nil after a change
 
+	creating sync.Map // the names in CreateOnSend
 	wantedMu sync.Mutex
 	wanted   []Config // of those that wait for their turn; the first to get it makes them all
 }
@@ -207,11 +209,30 @@ func (t *Table) All() []*Config {
 	return out
 }
 
+// Creator is the client whose send creates a topic (access.Creator).
+type Creator interface {
+	// Check refuses a client that may not create the topic.
+	Check(name string) error
+	Created(name string, settings any)
+}
+
+// beginCreation is true for one of the concurrent sends that create a topic. That one removes the name from creating afterwards.
+func (t *Table) beginCreation(name string) bool {
+	if _, busy := t.creating.LoadOrStore(name, true); busy {
+		return false
+	}
+	if t.Get(name) != nil {
+		t.creating.Delete(name)
+		return false
+	}
+	return true
+}
+
 // CreateOnSend makes a topic from its template as a send does, on disk before it returns. A retry topic
 // needs no template. With automatic creation off nothing is made from any template, since each that could be inherited
 // would be a way around the switch. RocketMQ makes a topic without queues when asked to, which nobody can send to until an
 // administrator finds it; here that is ErrNoQueues.
-func (t *Table) CreateOnSend(name, template string, queues, sysFlag int32) (*Config, error) {
+func (t *Table) CreateOnSend(name, template string, queues, sysFlag int32, by Creator) (*Config, error) {
 	if c := t.Get(name); c != nil {
 		return c, nil
 	}
@@ -232,9 +253,18 @@ func (t *Table) CreateOnSend(name, template string, queues, sysFlag int32) (*Con
 	if n < 1 {
 		return nil, ErrNoQueues
 	}
-	return t.Ensure(Config{
-		Name: name, ReadQueues: n, WriteQueues: n, Perm: from.Perm &^ PermInherit, FilterType: from.FilterType, SysFlag: sysFlag,
-	})
+	if err := by.Check(name); err != nil {
+		return nil, err
+	}
+	wanted := Config{Name: name, ReadQueues: n, WriteQueues: n, Perm: from.Perm &^ PermInherit, FilterType: from.FilterType, SysFlag: sysFlag}
+	first := t.beginCreation(name)
+	c, err := t.ensureAdmitted(wanted)
+	if first {
+		if t.creating.Delete(name); err == nil {
+			by.Created(name, c)
+		}
+	}
+	return c, err
 }
 
 // Ensure makes an internal topic (retry, dead letter, system) if it is missing, and returns the one that is there.

@@ -73,12 +73,12 @@ func TestChangeIsOnDiskBeforeItIsSeen(t *testing.T) {
 	table := open(t, files, DefaultReloadable())
 	before := table.Snapshot()
 	files.Refuse(errors.New("disk full"))
-	_, err := table.CreateOnSend("new", Template, 4, 0)
+	_, err := table.CreateOnSend("new", Template, 4, 0, anyone{})
 	require.ErrorContains(t, err, "disk full")
 	require.Nil(t, table.Get("new"))
 	require.Same(t, before, table.Snapshot())
 	files.Refuse(nil)
-	c, err := table.CreateOnSend("new", Template, 4, 0)
+	c, err := table.CreateOnSend("new", Template, 4, 0, anyone{})
 	require.NoError(t, err)
 	require.Equal(t, Config{Name: "new", ReadQueues: 4, WriteQueues: 4, Perm: 6, FilterType: SingleTag, Attributes: map[string]string{}}, *c)
 	require.Equal(t, before.Version.Counter+1, table.Snapshot().Version.Counter)
@@ -87,25 +87,25 @@ func TestChangeIsOnDiskBeforeItIsSeen(t *testing.T) {
 
 func TestCreationOnSendFollowsItsTemplate(t *testing.T) {
 	table := open(t, memlog.New(), DefaultReloadable())
-	c, err := table.CreateOnSend("many", Template, 100, 0)
+	c, err := table.CreateOnSend("many", Template, 100, 0, anyone{})
 	require.NoError(t, err)
 	require.Equal(t, int32(8), c.WriteQueues, "no more than the template has")
 	require.NoError(t, table.Put(Config{Name: "plain", ReadQueues: 1, WriteQueues: 1, Perm: 6}))
 	for _, template := range []string{"plain", "unknown", ""} {
-		_, err = table.CreateOnSend("x", template, 4, 0)
+		_, err = table.CreateOnSend("x", template, 4, 0, anyone{})
 		require.ErrorIs(t, err, ErrNoTemplate, template)
 	}
-	c, err = table.CreateOnSend("%RETRY%g", "", 4, 0)
+	c, err = table.CreateOnSend("%RETRY%g", "", 4, 0, anyone{})
 	require.NoError(t, err)
 	require.Equal(t, []int32{1, 6}, []int32{c.WriteQueues, c.Perm})
-	_, err = table.CreateOnSend("bad name", Template, 4, 0)
+	_, err = table.CreateOnSend("bad name", Template, 4, 0, anyone{})
 	require.ErrorContains(t, err, "illegal")
 	off := DefaultReloadable()
 	off.AutoCreate = false
 	table.Reload(off)
-	_, err = table.CreateOnSend("y", Template, 4, 0)
+	_, err = table.CreateOnSend("y", Template, 4, 0, anyone{})
 	require.ErrorIs(t, err, ErrAutoCreateOff)
-	_, err = table.CreateOnSend("%RETRY%h", "", 4, 0)
+	_, err = table.CreateOnSend("%RETRY%h", "", 4, 0, anyone{})
 	require.NoError(t, err, "retry topics are the broker's own")
 }
 
@@ -115,7 +115,7 @@ func TestConcurrentCreationsAllSurvive(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 50 {
 		wg.Go(func() {
-			_, err := table.CreateOnSend("t"+strconv.Itoa(i%25), Template, 4, 0)
+			_, err := table.CreateOnSend("t"+strconv.Itoa(i%25), Template, 4, 0, anyone{})
 			require.NoError(t, err)
 		})
 	}
@@ -291,7 +291,7 @@ func TestTopicsThatWaitTogetherAreMadeTogether(t *testing.T) {
 				var all sync.WaitGroup
 				for i := range 100 {
 					all.Go(func() {
-						if got, err := table.CreateOnSend("T"+strconv.Itoa(i), Template, 4, 0); err != nil {
+						if got, err := table.CreateOnSend("T"+strconv.Itoa(i), Template, 4, 0, anyone{}); err != nil {
 							failed.Add(1)
 						} else if got == nil {
 							t.Error("made and not there")
@@ -341,3 +341,9 @@ func TestSizeBoundsTheLongestTopic(t *testing.T) {
 		require.GreaterOrEqual(t, (&Snapshot{Topics: map[string]*Config{text: c}}).size(text), paging.Size(text, c))
 	}
 }
+
+// anyone may create every topic.
+type anyone struct{}
+
+func (anyone) Check(string) error  { return nil }
+func (anyone) Created(string, any) {}

@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/base/buildinfo"
 	"github.com/quorate/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/diagnostics"
+	"github.com/quorate/quorate/internal/conf/units"
 	"github.com/quorate/quorate/internal/observe/condition"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
@@ -183,7 +184,7 @@ func fetchDiagnostics(ctx context.Context, c cli.Cluster, addr, kind string, pro
 	}
 	content, err := io.ReadAll(io.LimitReader(compressed, bundlePartBytesMax+1))
 	if len(content) > bundlePartBytesMax {
-		return nil, fmt.Errorf("the response is larger than %s", cli.Size(bundlePartBytesMax))
+		return nil, fmt.Errorf("the response is larger than %s", units.FormatSize(bundlePartBytesMax))
 	}
 	return content, err
 }

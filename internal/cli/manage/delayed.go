@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/admin"
 	"github.com/quorate/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/protocol"
 )
 
 func newMessageDelayed() *cobra.Command {
@@ -36,7 +37,9 @@ func newMessageDelayed() *cobra.Command {
 func summarizeDelayed(cmd *cobra.Command, args []string) error {
 	return onBroker(cmd, args, func(ctx context.Context, a *admin.Client, addr string) error {
 		runtime, err := a.Runtime(ctx, addr)
-		if err != nil {
+		if admin.Is(err, protocol.NoPermission) {
+			cli.Note(cmd, "showing only timers: delay levels have no count per topic, so they need Get on the cluster")
+		} else if err != nil {
 			return err
 		}
 		t := cli.NewTable("level", "waiting", "next due", "state")
@@ -58,7 +61,9 @@ func summarizeDelayed(cmd *cobra.Command, args []string) error {
 		if err := addTimerSummary(ctx, a, addr, t); err != nil {
 			return err
 		}
-		if t.Empty() && !cli.WantsJSON(cmd) {
+		if t.Empty() && !cli.WantsJSON(cmd) && runtime == nil {
+			return cli.Say(cmd, "no pending timers at %s", addr)
+		} else if t.Empty() && !cli.WantsJSON(cmd) {
 			return cli.Say(cmd, "no delayed messages at %s", addr)
 		}
 		return t.Print(cmd)

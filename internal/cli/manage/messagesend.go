@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/base/textfile"
 	"github.com/quorate/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/client"
+	"github.com/quorate/quorate/internal/conf/units"
 )
 
 // lineBytesMax is the size of a remoting frame, so no longer line could be sent.
@@ -115,7 +116,7 @@ func (s *messageSend) eachBody(in io.Reader, args []string, fn func([]byte) erro
 		return err
 	}
 	if len(body) > lineBytesMax {
-		return cli.Usagef("standard input is larger than %s, the limit of one request; to send each line as a message, add --lines", cli.Size(lineBytesMax))
+		return cli.Usagef("standard input is larger than %s, the limit of one request; to send each line as a message, add --lines", units.FormatSize(lineBytesMax))
 	}
 	return fn(body)
 }

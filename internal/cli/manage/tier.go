@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/admin"
 	"github.com/quorate/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/conf/units"
 )
 
 // NewBackupCommand lacks the subcommands that read a broker's configuration; package serve has them.
@@ -53,7 +54,7 @@ func printTiers(cmd *cobra.Command, tiers []admin.GroupTier) error {
 		if g.BackupIntervalMillis == 0 {
 			backup = "off"
 		}
-		t.Add(g.BrokerName, g.State, backup, cli.Size(g.UnarchivedBytes), g.Objects, cli.Size(g.Bytes), g.URL, cli.OrDash(g.Error),
+		t.Add(g.BrokerName, g.State, backup, units.FormatSize(g.UnarchivedBytes), g.Objects, units.FormatSize(g.Bytes), g.URL, cli.OrDash(g.Error),
 			cli.Millis(g.OldestRestorePoint))
 		for warning := range strings.Lines(g.Warnings) {
 			cli.Note(cmd, "warning: %s: %s", g.BrokerName, strings.TrimSpace(warning))

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/config"
 	"github.com/quorate/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cluster/clustersettings"
+	"github.com/quorate/quorate/internal/conf/units"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
 )
 
@@ -168,7 +169,7 @@ func (j *restoreJob) confirm(cmd *cobra.Command, r backupformat.Report) error {
 			"and may lose its archive; for a drill, use quorate backup drill", j.cfg.Tier.Bucket.URL, j.cfg.Identity.Name)
 		if r.NewerTime > 0 {
 			cli.Note(cmd, "warning: this returns %s to %v, and loses every message and change from then until %v (about %s of CommitLog), in all topics",
-				j.cfg.Identity.Name, cli.RFC3339(r.BackupTime), cli.RFC3339(r.NewerTime), cli.Size(r.NewerBytes))
+				j.cfg.Identity.Name, cli.RFC3339(r.BackupTime), cli.RFC3339(r.NewerTime), units.FormatSize(r.NewerBytes))
 		}
 	}
 	if j.dryRun {

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/operate/liveconfig"
 	"github.com/quorate/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/cli/terminal"
+	"github.com/quorate/quorate/internal/conf/units"
 	"github.com/quorate/quorate/internal/node"
 	"github.com/quorate/quorate/internal/objectstore/backupformat"
 	"github.com/quorate/quorate/internal/objectstore/bucket"
@@ -141,7 +142,7 @@ func describeBackup(r backupformat.Report) []string {
 			fmt.Sprintf("  CommitLog    offsets %d to %d", r.LogBegin, r.LogEnd)+cli.Only(r.Objects > 0, fmt.Sprintf(", %d records", r.Records)))
 	}
 	return append(lines, fmt.Sprintf("  archive      %d CommitLog files", r.ArchivedFiles),
-		fmt.Sprintf("  read         %d objects, %s", r.Objects, cli.Size(r.Bytes)))
+		fmt.Sprintf("  read         %d objects, %s", r.Objects, units.FormatSize(r.Bytes)))
 }
 
 // describeReport is describeBackup with the damage.
@@ -199,7 +200,7 @@ func printPoints(cmd *cobra.Command, all []backupformat.Listed) (err error) {
 		if damaged = damaged || p.Damage != ""; p.Point {
 			kind = "restore point"
 		}
-		t.Add(cli.RFC3339Cell(p.Time), kind, cli.Size(p.LogEnd-p.LogBegin), p.ArchivedFiles, path.Base(p.Name), cli.OrDash(p.Damage))
+		t.Add(cli.RFC3339Cell(p.Time), kind, units.FormatSize(p.LogEnd-p.LogBegin), p.ArchivedFiles, path.Base(p.Name), cli.OrDash(p.Damage))
 		rows = append(rows, cli.Fields{
 			"backupTime": p.Time, "restorePoint": p.Point, "manifest": p.Name, "logBegin": p.LogBegin, "logEnd": p.LogEnd,
 			"archivedFiles": p.ArchivedFiles, "damage": p.Damage,

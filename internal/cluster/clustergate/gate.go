@@ -27,6 +27,7 @@ type Access int
 const (
 	Lookup   Access = iota + 1 // anyone
 	List                       // members, the administrator, the brokers' users and the hosts in allowAnonymousFrom
+	Topics                     // as List; with RestrictTopics, only members, the administrator and users who may list the cluster
 	Inspect                    // members and the administrator
 	Change                     // members and the administrator; audited
 	Internal                   // members only
@@ -44,6 +45,8 @@ type Config struct {
 	AdminFile string                   // may be empty
 	// Hosts are served without credentials, where Cluster does not guard a request.
 	Hosts *hostlist.List
+	// RestrictTopics keeps teams from reading each other's topic names.
+	RestrictTopics bool
 	// Public reports whether a List request asks only for what a Lookup shows too.
 	Public func(*protocol.Command) bool
 	// Identify returns the user whose signature on a request a broker accepts, or the zero value. It may be nil without List rules.
@@ -75,7 +78,9 @@ func (g *gate) check(x *remoting.Exchange) *remoting.Reply {
 	switch {
 	case access == Lookup, access == Internal && x.Conn.Member():
 		return nil
-	case access == List:
+	case access == Topics && g.RestrictTopics:
+		return g.checkTopics(x)
+	case access == List, access == Topics:
 		return g.checkList(x)
 	}
 	user, refusal := g.decide(x, access)
@@ -85,7 +90,7 @@ func (g *gate) check(x *remoting.Exchange) *remoting.Reply {
 		}
 		if err := x.Conn.CheckHosts(g.Hosts); err != nil {
 			refusal = remoting.Denied(protocol.DeniedAuthentication, "%v, or use a cluster key", err)
-			if access != Inspect && access != Change || !g.verifyLater(x, true, refusal) {
+			if access != Inspect && access != Change || !g.verifyLater(x, superuser, refusal) {
 				return g.deny(x, refusal)
 			}
 		}
@@ -94,9 +99,11 @@ func (g *gate) check(x *remoting.Exchange) *remoting.Reply {
 			g.logger.Warn("clusterAuthMode=require would deny this request", "request", entry.Request, "remote", entry.Address)
 		}
 	}
-	if access == Change && g.Cluster != nil && !routineElection(x) {
-		entry := entryOf(x, user)
-		x.OnResponse(func(code protocol.ResponseCode) { g.audit.Change(entry, code) })
+	if access == Change && !routineElection(x) {
+		// Without cluster credentials, the brokers' own requests cannot be told from an operator's.
+		r := &audit.Request{Entry: entryOf(x, personOf(x, user)), Quiet: g.Cluster == nil}
+		x.SetCaller(r)
+		x.OnResponse(func(code protocol.ResponseCode) { g.audit.Finish(r, code) })
 	}
 	return nil
 }
@@ -108,14 +115,57 @@ func (g *gate) checkList(x *remoting.Exchange) *remoting.Reply {
 		return nil
 	}
 	refusal := remoting.Denied(protocol.DeniedAuthentication, "%v, or give the client the credentials of a user", unlisted)
-	if !g.verifyLater(x, false, refusal) {
+	if !g.verifyLater(x, anyUser, refusal) {
 		return g.deny(x, refusal)
 	}
 	return nil
 }
 
+// checkTopics ignores the caller's host, which may be that of a proxy.
+func (g *gate) checkTopics(x *remoting.Exchange) *remoting.Reply {
+	if x.Conn.Member() || g.signedByAdmin(&x.Command) {
+		return nil
+	}
+	refusal := remoting.Denied(protocol.DeniedAuthentication,
+		"with restrictTopicLists=true, the list of all topics needs a user with Get on the cluster; quorate topic ls shows a user's own topics")
+	if !g.verifyLater(x, clusterReader, refusal) {
+		return g.deny(x, refusal)
+	}
+	return nil
+}
+
+// requirement returns what a user lacks, or "".
+type requirement func(protocol.Identity) string
+
+func anyUser(protocol.Identity) string { return "" }
+
+func superuser(id protocol.Identity) string {
+	if !id.Super {
+		return "is no superuser"
+	}
+	return ""
+}
+
+func clusterReader(id protocol.Identity) string {
+	if id.OwnShareOnly {
+		return "may not read the cluster"
+	}
+	return ""
+}
+
+// personOf names the caller for the audit log. Only a broker can verify a user, but whoever has the cluster key could become any user.
+func personOf(x *remoting.Exchange, user string) string {
+	switch name := x.Command.Ext.Get(protocol.FieldAccessKey); {
+	case user == memberName && name != "":
+		return fmt.Sprintf("User:%.127s with the cluster key", name)
+	case user == "":
+		return "anonymous"
+	}
+	return user
+}
+
 // verifyLater has a broker check the request's signature before its handler runs. It returns false if there is nothing to check.
-func (g *gate) verifyLater(x *remoting.Exchange, needsSuper bool, refusal *remoting.Reply) bool {
+func (g *gate) verifyLater(x *remoting.Exchange, lacks requirement, refusal *remoting.Reply) bool {
 	if _, signed := x.Command.Ext.Lookup(protocol.FieldSignature); !signed || g.Identify == nil {
 		return false
 	}
@@ -123,8 +173,10 @@ func (g *gate) verifyLater(x *remoting.Exchange, needsSuper bool, refusal *remot
 		switch id := g.Identify(ctx, x); {
 		case id.Username == "":
 			return g.deny(x, remoting.Denied(protocol.DeniedAuthentication, "no broker has accepted the signature; %s", refusal.Remark))
-		case needsSuper && !id.Super:
-			return g.deny(x, remoting.Denied(protocol.DeniedAuthorization, "%s is no superuser; %s", id.Username, refusal.Remark))
+		case lacks(id) != "":
+			return g.deny(x, remoting.Denied(protocol.DeniedAuthorization, "%s %s; %s", id.Username, lacks(id), refusal.Remark))
+		default:
+			audit.Identified(x.Caller(), "User:"+id.Username)
 		}
 		return nil
 	})

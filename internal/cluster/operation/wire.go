@@ -43,31 +43,20 @@ func Fenced(code protocol.RequestCode) bool {
 
 // Invoke is remoting.InvokeJSON, but accepts a response without a body. It adds Field to a change for a replica group that the operation
 // of ctx has claimed. Once the operation has begun, an interrupt waits for the response.
-func Invoke(ctx context.Context, rc *remoting.Client, addr string, req protocol.Request, send []byte, header, body any) error {
-	r, invoker := runOf(ctx), remoting.Invoker(rc)
+func Invoke(ctx context.Context, invoker remoting.Invoker, addr string, req protocol.Request, send []byte, header, body any) error {
+	r := runOf(ctx)
 	if r != nil && r.begun.Load() && ctx.Err() == nil {
 		var done func()
 		ctx, done = r.outlast(ctx)
 		defer done()
 	}
 	if r != nil && Fenced(req.Code()) && slices.ContainsFunc(r.claims, func(c *claim) bool { return c.covers(addr) }) {
-		invoker = claimant{rc, r.record.ID}
+		invoker = remoting.WithField(invoker, Field, r.record.ID)
 	}
 	if err := remoting.InvokeJSON(ctx, invoker, addr, req, send, header, body); !errors.Is(err, remoting.ErrNoBody) {
 		return err
 	}
 	return nil
-}
-
-// claimant adds an operation's id to each request.
-type claimant struct {
-	client *remoting.Client
-	id     string
-}
-
-func (c claimant) Invoke(ctx context.Context, addr string, cmd *protocol.Command) (*protocol.Command, error) {
-	cmd.Ext = cmd.Ext.Add(Field, c.id)
-	return c.client.Invoke(ctx, addr, cmd)
 }
 
 // outlast returns a context that ends responseGrace after the operation stops, and otherwise with ctx. A server may still carry out

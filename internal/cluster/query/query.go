@@ -77,11 +77,11 @@ func (all Groups) Add(addr string, g membership.Group) {
 	all[g.Name].Add(addr, g)
 }
 
-// List reads all online consumer groups of one broker. RocketMQ and earlier releases respond with RequestCodeNotSupported.
+// List reads the online consumer groups that the caller may see at one broker. RocketMQ and earlier releases respond with RequestCodeNotSupported.
 func List(ctx context.Context, c inventory.Cluster, addr string) (groups []membership.Group, _ error) {
 	for after := ""; ; after = groups[len(groups)-1].Name {
 		var page membership.Page
-		if err := c.Call(ctx, addr, &protocol.ListMembersRequest{After: after}, nil, &page); err != nil {
+		if err := c.Call(ctx, addr, &protocol.ListMembersRequest{After: after, OwnShare: true}, nil, &page); err != nil {
 			return nil, err
 		}
 		if groups = append(groups, page.Groups...); !page.More || len(page.Groups) == 0 {

@@ -47,6 +47,17 @@ func ParseSize(text string) (int64, error) {
 	return 0, errSize
 }
 
+// FormatSize writes a number of bytes for people.
+func FormatSize(bytes int64) string {
+	size, unit := float64(bytes), "B"
+	for _, larger := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if size >= 1024 {
+			size, unit = size/1024, larger
+		}
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + unit
+}
+
 // ParseDuration reads Go's durations, which may begin with a whole number of days, and those of configuration files, such as 5min.
 func ParseDuration(text string) (time.Duration, error) {
 	if d, ok := javaconf.Duration(text); ok {

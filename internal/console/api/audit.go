@@ -19,6 +19,8 @@ type AuditEntry struct {
 	Address string `json:"address"`
 	Action  string `json:"action"`
 	Target  string `json:"target"`
+	Old     string `json:"old" doc:"The settings that the action changed, with their former values"`
+	New     string `json:"new"`
 	Error   string `json:"error" doc:"Empty on success"`
 
 	context string
@@ -35,7 +37,8 @@ func (s *server) record(v visitor, e AuditEntry, err error) {
 	if err != nil {
 		e.Error = fmt.Sprintf("%.1000s", err)
 	}
-	s.logger.Info("console action", "context", e.context, "user", e.User, "address", e.Address, "action", e.Action, "target", e.Target, "error", e.Error)
+	s.logger.Info("console action", "context", e.context, "user", e.User, "address", e.Address, "action", e.Action, "target", e.Target, "old", e.Old, "new", e.New,
+		"error", e.Error)
 	s.audit.mu.Lock()
 	defer s.audit.mu.Unlock()
 	s.audit.entries = append(s.audit.entries[max(len(s.audit.entries)+1-auditEntriesMax, 0):], e)

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/console/login"
 	"github.com/quorate/quorate/internal/console/views"
 	"github.com/quorate/quorate/internal/protocol"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 const (
@@ -53,13 +55,31 @@ func handle[I, O any](s *server, pattern, summary string, fn func(*views.View, c
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
 		defer cancel()
+		before := v.session.View.Settings(ctx, in)
 		out, err := fn(v.session.View, ctx, in)
 		v.realm.Changed()
 		target := strings.TrimPrefix(v.request.URL.Path, Prefix)
 		if named, ok := any(in).(interface{ Subject() string }); ok {
-			target += " " + named.Subject()
+			target = strings.TrimSpace(target + " " + named.Subject())
 		}
-		s.record(v, AuditEntry{User: v.session.User, Action: summary, Target: target}, err)
+		e := AuditEntry{User: v.session.User, Action: summary, Target: target}
+		if named, ok := any(out).(interface{ Action() string }); ok {
+			e.Action = cmp.Or(named.Action(), summary)
+		}
+		if err == nil { // after a failure, the brokers' logs say what has changed
+			e.Old, e.New = audit.Difference(before, v.session.View.Settings(ctx, in))
+		}
+		s.record(v, e, err)
+		return &response[O]{out}, problem(err)
+	})
+}
+
+// check serves a dry run that needs a request body. It changes nothing, so it is not audited.
+func check[I, O any](s *server, pattern, summary string, fn func(*views.View, context.Context, *I) (O, error)) {
+	huma.Register(s.api, operation(pattern, summary), func(ctx context.Context, in *I) (*response[O], error) {
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+		defer cancel()
+		out, err := fn(visitorOf(ctx).session.View, ctx, in)
 		return &response[O]{out}, problem(err)
 	})
 }

@@ -12,7 +12,7 @@ func (s *server) nodeRoutes() {
 	handle(s, "GET /nodes/{address}", "Describe a server", view.Node)
 	handle(s, "PUT /nodes/{address}/log-level", "Set log level", view.SetLogLevel)
 	handle(s, "GET /nodes/{address}/what-if", "Predict the effect of a drain", view.WhatIf)
-	handle(s, "POST /nodes/{address}/drain", "Drain broker", view.Drain)
+	handle(s, "POST /nodes/{address}/drain", "Exclude from elections", view.Drain)
 	handle(s, "POST /nodes/{address}/resume", "Resume broker", view.Resume)
 	handle(s, "GET /ha", "Describe a replica group", view.Replication)
 	handle(s, "GET /retirements", "List drains, retirements and paused topics", view.Retirements)
@@ -20,7 +20,7 @@ func (s *server) nodeRoutes() {
 	handle(s, "GET /mirrors", "List the replica groups that mirror another cluster", view.Mirrors)
 	handle(s, "GET /clients", "List connected clients", view.Clients)
 	handle(s, "GET /cluster-settings", "List the cluster settings, their state on each broker, and drift", view.ClusterSettings)
-	handle(s, "POST /cluster-settings/check", "Check cluster settings", view.CheckSettings)
+	check(s, "POST /cluster-settings/check", "Check cluster settings", view.CheckSettings)
 	handle(s, "PUT /cluster-settings", "Change cluster settings", view.ChangeSettings)
 }
 
@@ -70,6 +70,7 @@ func (s *server) messageRoutes() {
 }
 
 func (s *server) accessRoutes() {
+	handle(s, "GET /rights", "List the actions on a resource that the visitor may not take", view.Rights)
 	handle(s, "GET /users", "List users", view.Users)
 	handle(s, "POST /users", "Create user", view.CreateUser)
 	handle(s, "PUT /users/{user}", "Update user", view.UpdateUser)

@@ -28,7 +28,12 @@ type Forecast struct {
 type Drained struct {
 	MasterID       int64 `json:"masterId"`
 	NoMasterMillis int64 `json:"noMasterMillis"`
+
+	action string
 }
+
+// Action names a switchover in the audit log. It is empty for a replica.
+func (d Drained) Action() string { return d.action }
 
 // WhatIf applies the broker's own acknowledgement rules to its replica group without it.
 func (v *View) WhatIf(ctx context.Context, in *NodeRef) (WhatIf, error) {
@@ -66,12 +71,16 @@ func forecast(s ha.Situation, lost ...ha.BrokerID) Forecast {
 
 // Drain moves the master role away from a broker and excludes it from elections.
 func (v *View) Drain(ctx context.Context, in *NodeRef) (Drained, error) {
-	_, m, err := v.member(ctx, in.Address)
+	g, m, err := v.member(ctx, in.Address)
 	if err != nil {
 		return Drained{}, err
 	}
 	r, err := v.admin.Drain(ctx, m.Addr)
-	return Drained{MasterID: r.MasterBrokerID, NoMasterMillis: r.ClosedMillis}, err
+	d := Drained{MasterID: r.MasterBrokerID, NoMasterMillis: r.ClosedMillis}
+	if m == currentMaster(g) {
+		d.action = "Switch over"
+	}
+	return d, err
 }
 
 // Resume makes a drained broker eligible for election again.

@@ -68,35 +68,53 @@ func (v *View) Overview(ctx context.Context, _ *None) (Overview, error) {
 	)
 	loading.Go(func() { topics, topicsErr = v.catalog(ctx) })
 	loading.Go(func() { consumers, progressErr = v.progress(ctx) })
-	t, err := v.topology(ctx)
-	nodes, nodesErr := v.nodes(ctx)
+	var o Overview
+	var err error
+	ownShare := v.ownShareOnly(ctx)
+	if !ownShare {
+		o, err = v.serverOverview(ctx)
+	}
 	loading.Wait()
-	if err := cmp.Or(err, nodesErr, topicsErr, progressErr); err != nil {
+	if err := cmp.Or(err, topicsErr, progressErr); err != nil {
 		return Overview{}, err
 	}
-	stuck, err := v.stuck(ctx, t)
-	if err != nil {
-		return Overview{}, err
-	}
-	o := Overview{
-		NameServers: v.admin.NameServers(), Nodes: nodes.Items, Stuck: stuck.Items, Topics: len(topics.ofKind("user")), Groups: len(consumers.groups),
-		RateIn: t.rates.in, RateOut: t.rates.out, LagHistory: v.lagHistory(allGroups),
-		InHistory:  v.memory.traffic.points(func(t totals) (float64, bool) { return t.in, true }),
-		OutHistory: v.memory.traffic.points(func(t totals) (float64, bool) { return t.out, true }),
-	}
-	o.merge(nodes.Partial, topics.Partial, consumers.Partial, stuck.Partial)
-	if !admin.Is(t.first, protocol.NoPermission) { // the health check would report a refusal as an outage
-		for _, p := range slices.Concat(t.Problems(), t.Warnings(), t.ProxyNotices()) {
-			o.Alarms = append(o.Alarms, Alarm(p))
-		}
-	}
+	o.NameServers, o.Topics, o.Groups, o.LagHistory = v.admin.NameServers(), len(topics.ofKind("user")), len(consumers.groups), v.lagHistory(allGroups)
+	o.merge(topics.Partial, consumers.Partial)
 	for _, g := range consumers.groups {
-		o.Backlog += g.Lag
+		if o.Backlog += g.Lag; ownShare {
+			o.RateOut += g.Rate
+		}
 		if g.Lag > 0 && len(o.Lagging) < laggingShown {
 			o.Lagging = append(o.Lagging, g.GroupLag)
 		}
 	}
 	return o, nil
+}
+
+// serverOverview is the part of the overview that needs the right to read the cluster.
+func (v *View) serverOverview(ctx context.Context) (Overview, error) {
+	t, err := v.topology(ctx)
+	nodes, nodesErr := v.nodes(ctx)
+	if err := cmp.Or(err, nodesErr); err != nil {
+		return Overview{}, err
+	}
+	stuck, err := v.stuck(ctx, t)
+	o := Overview{
+		Nodes: nodes.Items, Stuck: stuck.Items, RateIn: t.rates.in, RateOut: t.rates.out,
+		InHistory:  v.memory.traffic.points(func(t totals) (float64, bool) { return t.in, true }),
+		OutHistory: v.memory.traffic.points(func(t totals) (float64, bool) { return t.out, true }),
+	}
+	o.merge(nodes.Partial, stuck.Partial)
+	if admin.Is(t.first, protocol.NoPermission) { // the health check would report a refusal as an outage
+		return o, err
+	}
+	id, _ := v.identity(ctx)
+	for _, p := range slices.Concat(t.Problems(), t.Warnings(), t.ProxyNotices()) {
+		if id.Super || !id.Authorization || !slices.Contains(t.DenialNotices(), p) { // no rule can give a user access to the Controllers
+			o.Alarms = append(o.Alarms, Alarm(p))
+		}
+	}
+	return o, err
 }
 
 func (v *View) stuck(ctx context.Context, t *topology) (Page[StuckQueue], error) {

@@ -2,18 +2,23 @@ package views
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/internal/admin"
 	"github.com/quorate/quorate/internal/protocol"
 )
 
-// Rates are what a resource may reach at each broker, per second. 0 is no limit.
+// Rates are what a resource may reach at each broker. The first four are per second. 0 is no limit.
 type Rates struct {
 	Resource     string `json:"resource" maxLength:"300" doc:"Topic:NAME, Group:NAME or User:NAME; NAME may be *"`
 	SendRate     int64  `json:"sendRate" required:"false" minimum:"0"`
 	SendBytes    int64  `json:"sendBytes" required:"false" minimum:"0"`
 	ReceiveRate  int64  `json:"receiveRate" required:"false" minimum:"0"`
 	ReceiveBytes int64  `json:"receiveBytes" required:"false" minimum:"0"`
+	StoredBytes  int64  `json:"storedBytes" required:"false" minimum:"0"`
+	Topics       int64  `json:"topics" required:"false" minimum:"0"`
+	Queues       int64  `json:"queues" required:"false" minimum:"0"`
 }
 
 // Quota is a quota with its effects. One whose limits differ between replica groups is listed once per variant.
@@ -24,6 +29,9 @@ type Quota struct {
 	DelayedMillis int64        `json:"delayedMillis" doc:"Summed over requests, since each master started"`
 	Delayed       int64        `json:"delayed" doc:"Requests"`
 	Refused       int64        `json:"refused" doc:"Requests"`
+	UsedBytes     int64        `json:"usedBytes" doc:"In the replica group that has the most, like the next two"`
+	UsedTopics    int64        `json:"usedTopics"`
+	UsedQueues    int64        `json:"usedQueues"`
 }
 
 // Limits are the changed rates of a resource.
@@ -33,6 +41,10 @@ type Limits struct {
 	SendBytes    *int64 `json:"sendBytes,omitempty" minimum:"0"`
 	ReceiveRate  *int64 `json:"receiveRate,omitempty" minimum:"0"`
 	ReceiveBytes *int64 `json:"receiveBytes,omitempty" minimum:"0"`
+	StoredBytes  *int64 `json:"storedBytes,omitempty" minimum:"0" doc:"For Topic:NAME, Topic:* or Topic:PREFIX*, like queues"`
+	Topics       *int64 `json:"topics,omitempty" minimum:"0" doc:"Only for Topic:PREFIX*"`
+	Queues       *int64 `json:"queues,omitempty" minimum:"0"`
+	AcceptRisks  bool   `json:"acceptRisks,omitempty" doc:"Without it, a limit below the bytes that are stored is refused with status 409"`
 }
 
 // QuotaChange is the input of SetQuota.
@@ -60,6 +72,7 @@ func (v *View) Quotas(ctx context.Context, in *Paging) (Page[Quota], error) {
 				q, used := variants[keyOf(limits)], list.Usage[limits.Resource]
 				q.Rates, q.Brokers = Rates(limits), append(q.Brokers, b.name)
 				q.DelayedMillis, q.Delayed, q.Refused = q.DelayedMillis+used.DelayedMillis, q.Delayed+used.Delayed, q.Refused+used.Refused
+				q.UsedBytes, q.UsedTopics, q.UsedQueues = max(q.UsedBytes, used.UsedBytes), max(q.UsedTopics, used.UsedTopics), max(q.UsedQueues, used.UsedQueues)
 				variants[keyOf(limits)] = q
 			}
 		}
@@ -70,17 +83,29 @@ func (v *View) Quotas(ctx context.Context, in *Paging) (Page[Quota], error) {
 }
 
 // SetQuota changes the given limits of a resource on every replica group.
-func (v *View) SetQuota(ctx context.Context, in *QuotaChange) (Done, error) {
+func (v *View) SetQuota(ctx context.Context, in *QuotaChange) (w Warnings, _ error) {
 	b := in.Body
-	change := admin.QuotaChange{Resource: b.Resource, SendRate: b.SendRate, SendBytes: b.SendBytes, ReceiveRate: b.ReceiveRate, ReceiveBytes: b.ReceiveBytes}
+	change := admin.QuotaChange{
+		Resource: b.Resource, SendRate: b.SendRate, SendBytes: b.SendBytes, ReceiveRate: b.ReceiveRate, ReceiveBytes: b.ReceiveBytes,
+		StoredBytes: b.StoredBytes, Topics: b.Topics, Queues: b.Queues,
+	}
 	if err := change.Apply(admin.Quota{}).Check(); err != nil {
-		return Done{}, invalidf("%v", err)
+		return w, invalidf("%v", err)
 	}
 	if change == (admin.QuotaChange{Resource: b.Resource}) {
-		return Done{}, invalidf("change at least one limit, or delete the quota")
+		return w, invalidf("change at least one limit, or delete the quota")
 	}
-	_, err := v.admin.SetClusterQuota(ctx, "", "", change)
-	return Done{}, err
+	risks, err := v.admin.QuotaRisks(ctx, "", "", change)
+	if err != nil {
+		return w, err
+	} else if len(risks) > 0 && !b.AcceptRisks {
+		return w, fmt.Errorf("%w: %s", ErrUnconfirmed, strings.Join(risks, "; "))
+	}
+	rows, err := v.admin.SetClusterQuota(ctx, "", "", change)
+	if err == nil && v.admin.QuotaIsUnused(ctx, rows) {
+		w.Warnings = append(w.Warnings, fmt.Sprintf("the quota is saved, but %s does not exist yet; check the name", b.Resource))
+	}
+	return w, err
 }
 
 // DeleteQuota deletes a quota on every replica group. A missing one is no error.

@@ -97,19 +97,26 @@ func flattenRules(subjects []protocol.ACLInfo) (all []Rule) {
 }
 
 // PutRule adds a rule, or replaces the user's rule for the same resource.
-func (v *View) PutRule(ctx context.Context, in *RuleChange) (Done, error) {
+func (v *View) PutRule(ctx context.Context, in *RuleChange) (w Warnings, _ error) {
 	entry := protocol.PolicyEntryInfo{Resource: in.Body.Resource, Actions: in.Body.Actions, SourceIPs: in.Body.SourceIPs, Decision: in.Body.Decision}
 	if err := admin.CheckRule(entry); err != nil {
-		return Done{}, invalidf("%v", err)
+		return w, invalidf("%v", err)
 	}
-	rules := protocol.ACLInfo{Subject: admin.Subject(in.User), Policies: []protocol.PolicyInfo{{PolicyType: "Custom", Entries: []protocol.PolicyEntryInfo{entry}}}}
-	return v.changeAccess(ctx, func(addr string) error { return v.admin.PutRules(ctx, addr, rules) })
+	rules := protocol.ACLInfo{Subject: admin.Subject(in.name()), Policies: []protocol.PolicyInfo{{PolicyType: "Custom", Entries: []protocol.PolicyEntryInfo{entry}}}}
+	if _, err := v.changeAccess(ctx, func(addr string) error { return v.admin.PutRules(ctx, addr, rules) }); err != nil {
+		return w, err
+	}
+	r, err := v.registry(ctx)
+	if name, ok := strings.CutPrefix(entry.Resource, "Cluster:"); ok && err == nil && !strings.HasSuffix(name, "*") && r.cluster.ClusterAddrTable[name] == nil {
+		w.Warnings = append(w.Warnings, fmt.Sprintf("the rule is saved, but there is no cluster %s; check the name", name))
+	}
+	return w, nil
 }
 
 // DeleteRule removes one rule.
 func (v *View) DeleteRule(ctx context.Context, in *RuleRef) (Done, error) {
 	return v.changeAccess(ctx, func(addr string) error {
-		return v.admin.DeleteRules(ctx, addr, admin.Subject(in.User), in.Policy, in.Resource)
+		return v.admin.DeleteRules(ctx, addr, admin.Subject(in.name()), in.Policy, in.Resource)
 	})
 }
 
@@ -118,7 +125,7 @@ func (v *View) CheckAccess(ctx context.Context, in *AccessQuery) (Page[Verdict],
 	r, err := v.registry(ctx)
 	all := Page[Verdict]{Partial: r.Partial}
 	check := func(b broker) (protocol.AccessDecision, error) {
-		return v.admin.CheckAccess(ctx, b.addr, protocol.CheckAccessRequest{Username: in.User, Action: in.Action, Resource: in.Resource, SourceIP: in.SourceIP})
+		return v.admin.CheckAccess(ctx, b.addr, protocol.CheckAccessRequest{Username: in.name(), Action: in.Action, Resource: in.Resource, SourceIP: in.SourceIP})
 	}
 	for b, decision := range all.gather(r.brokers, check) {
 		all.Items = append(all.Items, Verdict{b.name, decision.Allowed, decision.Reason})

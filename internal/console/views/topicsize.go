@@ -11,13 +11,13 @@ import (
 	"github.com/quorate/quorate/internal/protocol/topicsize"
 )
 
-// sizeLifetime is longer than that of queue bounds, because a size costs the broker several reads per queue.
+// sizeLifetime is longer than that of queue bounds, because a size needs a request of its own.
 var sizeLifetime = cache.Lifetime{Min: 10 * time.Second}
 
 // TopicSize is the bytes of a topic's records in the CommitLogs, counted once per replica group and without the archive.
 type TopicSize struct {
 	Bytes     int64 `json:"bytes"`
-	Estimated bool  `json:"estimated" doc:"A queue has more than 256 messages, so its size comes from a sample"`
+	Estimated bool  `json:"estimated" doc:"A broker is still counting its CommitLog, or runs release 0.5, which takes a sample"`
 }
 
 // measured is a topic's size, which is nil unless every broker has reported its part.
@@ -27,14 +27,14 @@ type measured struct {
 	size *TopicSize
 }
 
-// sizeOf queries only the brokers that have messages in the set.
+// sizeOf includes the hidden messages, and those that wait for delivery.
 func (v *View) sizeOf(ctx context.Context, topic string, set queueSet) (measured, error) {
 	if set.first != nil || len(set.queues) == 0 {
 		return measured{}, nil //nolint:nilerr // the set has a notice of its failure
 	}
 	var brokers []broker
 	for _, q := range set.queues {
-		if b := (broker{q.Broker, q.addr}); q.Max > q.Min && !slices.Contains(brokers, b) {
+		if b := (broker{q.Broker, q.addr}); !slices.Contains(brokers, b) {
 			brokers = append(brokers, b)
 		}
 	}

@@ -20,7 +20,14 @@ type User struct {
 
 // UserRef names a user.
 type UserRef struct {
-	User string `path:"user" maxLength:"255"`
+	User string `path:"user" maxLength:"255" doc:"A space follows the names . and .., which a URL cannot have"`
+}
+
+func (r *UserRef) name() string {
+	if r.User == ". " || r.User == ".. " {
+		return strings.TrimSpace(r.User)
+	}
+	return r.User
 }
 
 // UserCreation is the input of CreateUser.
@@ -43,6 +50,14 @@ type UserChange struct {
 		Password string `json:"password,omitempty" maxLength:"1024" doc:"Unchanged if empty"`
 		Enabled  *bool  `json:"enabled,omitempty" doc:"Unchanged if absent"`
 	}
+}
+
+// Subject tells the audit log what the settings cannot show.
+func (c *UserChange) Subject() string {
+	if c.Body.Password != "" {
+		return "(new password)"
+	}
+	return ""
 }
 
 // Users lists users, without their passwords.
@@ -81,7 +96,7 @@ func (v *View) CreateUser(ctx context.Context, in *UserCreation) (Done, error) {
 
 // UpdateUser changes a user's password or status.
 func (v *View) UpdateUser(ctx context.Context, in *UserChange) (Done, error) {
-	user := protocol.UserInfo{Username: in.User, Password: in.Body.Password}
+	user := protocol.UserInfo{Username: in.name(), Password: in.Body.Password}
 	if enabled := in.Body.Enabled; enabled != nil {
 		user.UserStatus = "disable"
 		if *enabled {
@@ -93,7 +108,7 @@ func (v *View) UpdateUser(ctx context.Context, in *UserChange) (Done, error) {
 
 // DeleteUser removes a user and its rules.
 func (v *View) DeleteUser(ctx context.Context, in *UserRef) (Done, error) {
-	return v.changeAccess(ctx, func(addr string) error { return v.admin.DeleteUser(ctx, addr, in.User) })
+	return v.changeAccess(ctx, func(addr string) error { return v.admin.DeleteUser(ctx, addr, in.name()) })
 }
 
 func (v *View) changeAccess(ctx context.Context, change func(addr string) error) (Done, error) {

@@ -63,7 +63,7 @@ type Done struct{}
 
 // NewView returns a view that sends its requests through rpc.
 func NewView(rpc *remoting.Client, nameServers []string, memory *Memory, options Options) *View {
-	return &View{admin: admin.New(rpc, nameServers), rpc: rpc, memory: memory, options: options}
+	return &View{admin: admin.New(rpc, nameServers).OwnShare(), rpc: rpc, memory: memory, options: options}
 }
 
 // Sample adds a point to the charts. It waits for its requests, so that its duration is its cost. It also fails if a broker did.

@@ -10,6 +10,13 @@ func (t *Table) Doubt(topic string) {
 	}
 }
 
+// Withdraw removes a replica group from the routes of the topics that its master has deleted.
+func (t *Table) Withdraw(group string, topics []string) {
+	for _, topic := range topics {
+		t.dropQueues(topic, group)
+	}
+}
+
 // DoubtGroup makes the next complete registration of a replica group's master remove the routes that it lacks.
 func (t *Table) DoubtGroup(name string) {
 	g := t.groups[name]

@@ -31,13 +31,13 @@ type Response struct {
 	Size *Size `json:"quorateSize,omitempty"` // nil from a broker without the extension
 }
 
-// Size is the bytes of the records that a broker's CommitLog holds for some queues.
+// Size is the bytes of the records that a broker's CommitLog holds for a topic.
 type Size struct {
 	Bytes     int64 `json:"bytes"`
-	Estimated bool  `json:"estimated"` // from a sample of the records
+	Estimated bool  `json:"estimated"` // the count is unfinished; release 0.5 takes a sample instead
 }
 
-// Plus adds the size of other queues.
+// Plus adds the size of another broker.
 func (s Size) Plus(other Size) Size {
 	return Size{s.Bytes + other.Bytes, s.Estimated || other.Estimated}
 }

@@ -17,6 +17,8 @@ const (
 	denialsPerKeyMax = 5
 	// valueBytesMax bounds a value, which a client may have chosen.
 	valueBytesMax = 1024
+
+	changeMessage = "administrative change"
 )
 
 // Entry describes a request. It must not contain a secret.
@@ -46,7 +48,7 @@ func New(logger *slog.Logger) *Log {
 
 // Change records an administrative request and its outcome.
 func (l *Log) Change(e Entry, result protocol.ResponseCode) {
-	l.write(slog.LevelInfo, "administrative change", e, slog.String("result", result.String()))
+	l.write(slog.LevelInfo, changeMessage, e, slog.String("result", result.String()))
 }
 
 // Denial records a refused request. Those over the limit are counted in the next line that is written.
@@ -84,9 +86,11 @@ func (l *Log) write(level slog.Level, message string, e Entry, outcome ...slog.A
 	_ = l.handler.Handle(context.Background(), r) // there is nowhere to report a failure of the log
 }
 
-func clip(text string) string {
-	if len(text) > valueBytesMax {
-		return text[:valueBytesMax] + "…"
+func clip(text string) string { return clipTo(text, valueBytesMax) }
+
+func clipTo(text string, bytesMax int) string {
+	if len(text) > bytesMax {
+		return text[:bytesMax] + "…"
 	}
 	return text
 }

@@ -29,7 +29,7 @@ func (r *Rig) openFeatures(tb testing.TB) {
 	var err error
 	r.Rewinds = rewind.New(r.Offsets, alone{r})
 	r.Parked = &parked.Lot{Log: r.Store, Writer: r.Pipeline, Host: Host, Logger: r.Logger}
-	r.Quotas, err = quota.Open(quota.DefaultConfig(), r.Store)
+	r.Quotas, err = quota.Open(quota.DefaultConfig(), r.Store, r.Store.TopicBytes(), r.Topics.Queues)
 	require.NoError(tb, err)
 	r.Timers, err = timer.Open(timer.Config{}, timer.Deps{
 		Log: r.Store, FS: vfs.NewMemory(1 << 20), RootDir: "/store", Parked: r.Parked, Now: time.Now, Logger: r.Logger,

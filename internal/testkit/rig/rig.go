@@ -141,7 +141,7 @@ func New(tb testing.TB, o Options) *Rig {
 		Topics: r.Topics, Groups: r.Groups, Clients: r.Clients, Writer: writer, Records: r.visible(), Meter: r.Meter, Logger: r.Logger,
 		Replica: never, NoReplica: never, Parked: r.Parked, Timers: r.Timers, Light: r.Light, Logical: logical, Gate: new(sendgate.Gate),
 		Tombstones: r.Topics.Tombstones(), Namespaces: &topic.Namespaces{Table: r.Topics, Replicas: alone{r}, Replica: never, Logger: r.Logger},
-		Throttle: produce.Throttle{Table: r.Quotas},
+		Throttle: produce.Throttle{Table: r.Quotas}, CreatorOf: func(*remoting.Conn, *protocol.Command) topic.Creator { return Anyone{} },
 	})
 	queues := pull.Queues(r.Store)
 	if o.Queues != nil {
@@ -297,3 +297,12 @@ func (r *Rig) Dispatched(tb testing.TB) {
 	defer cancel()
 	require.NoError(tb, r.Store.Dispatched().Wait(ctx, r.Store.Appended().Load()))
 }
+
+// Anyone is a topic.Creator that may create every topic, and has no audit log.
+type Anyone struct{}
+
+// Check implements topic.Creator.
+func (Anyone) Check(string) error { return nil }
+
+// Created implements topic.Creator.
+func (Anyone) Created(string, any) {}

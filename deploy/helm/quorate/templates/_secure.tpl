@@ -44,6 +44,15 @@ authorizationEnabled: true
 {{- else if ne .role "proxy" }}
 clusterAdminFile: /etc/quorate/admin.yml
 {{- end }}
+{{- /* A release that was installed without these two keys may rely on their absence. */}}
+{{- $file := dict "root" .root "component" "namesrv" "role" "namesrv" }}
+{{- if or (include "quorate.installedKey" (set $file "key" "restrictTopicLists")) (not (include "quorate.installedKey" (set $file "key" "clusterKeyFile"))) }}
+{{- if eq .role "broker" }}
+autoCreateTopicNeedsPermission: true
+{{- else if eq .role "namesrv" }}
+restrictTopicLists: true
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 

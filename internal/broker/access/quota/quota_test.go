@@ -15,32 +15,44 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/base/fastjson"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/store/topicbytes"
 )
 
-type memoryFile struct {
-	content []byte
+type memoryFiles struct {
+	content map[string][]byte
 	fault   error
 }
 
-func (f *memoryFile) ReadConfigFile(string) ([]byte, error) {
-	if f.content == nil {
+func (f *memoryFiles) ReadConfigFile(name string) ([]byte, error) {
+	if f.content[name] == nil {
 		return nil, fs.ErrNotExist
 	}
-	return f.content, nil
+	return f.content[name], nil
 }
 
-func (f *memoryFile) WriteConfigFile(_ string, content []byte) error {
+func (f *memoryFiles) WriteConfigFile(name string, content []byte) error {
 	if f.fault == nil {
-		f.content = content
+		f.content[name] = content
 	}
 	return f.fault
 }
 
+type emptyLog struct{ topicbytes.Log }
+
+func (emptyLog) Begin() int64    { return 0 }
+func (emptyLog) FileSize() int64 { return 1 << 30 }
+
+func openFiles(files Files) (*Table, error) {
+	return Open(DefaultConfig(), files, topicbytes.New(topicbytes.Deps{Log: emptyLog{}}, 0), func(func(string, int64) bool) {})
+}
+
 func open(tb testing.TB, quotas ...protocol.Quota) *Table {
 	tb.Helper()
-	table, err := Open(DefaultConfig(), &memoryFile{})
+	table, err := openFiles(&memoryFiles{content: map[string][]byte{}})
 	require.NoError(tb, err)
 	for _, q := range quotas {
 		require.NoError(tb, table.set(q))
@@ -150,8 +162,8 @@ func TestConsumersShareARateFairly(t *testing.T) {
 }
 
 func TestFailedChangeHasNoEffect(t *testing.T) {
-	file := &memoryFile{fault: errors.New("disk full")}
-	table, err := Open(DefaultConfig(), file)
+	file := &memoryFiles{content: map[string][]byte{}, fault: errors.New("disk full")}
+	table, err := openFiles(file)
 	require.NoError(t, err)
 	require.ErrorIs(t, table.set(protocol.Quota{Resource: "Topic:T", SendRate: 1}), file.fault)
 	require.False(t, table.LimitsSends())
@@ -169,7 +181,7 @@ func TestFailedChangeHasNoEffect(t *testing.T) {
 		require.Error(t, err, content)
 	}
 	require.Len(t, table.List().Quotas, quotasMax)
-	_, err = Open(DefaultConfig(), &memoryFile{content: []byte(`{"quotas":[{"resource":"orders","sendRate":1}]}`)})
+	_, err = openFiles(&memoryFiles{content: map[string][]byte{fileName: []byte(`{"quotas":[{"resource":"orders","sendRate":1}]}`)}})
 	require.ErrorContains(t, err, "config/quotas.json")
 }
 
@@ -180,7 +192,7 @@ func checkRoundTrip(t *testing.T, content []byte) *Table {
 	if _, err := table.Adopt(content); err != nil {
 		require.Empty(t, table.List().Quotas)
 	}
-	reopened, err := Open(DefaultConfig(), table.files)
+	reopened, err := openFiles(table.files)
 	require.NoError(t, err)
 	require.Equal(t, table.List(), reopened.List())
 	return reopened
@@ -207,4 +219,37 @@ func TestValidQuotasSurviveCopyAndRestart(t *testing.T) {
 func FuzzAdopt(f *testing.F) {
 	f.Add([]byte(`{"quotas":[{"resource":"User:*","sendRate":1},{"resource":"Group:g","receiveBytes":1000000000000}]}`))
 	f.Fuzz(func(t *testing.T, content []byte) { checkRoundTrip(t, content) })
+}
+
+func TestEveryMatchingLimitOfStoredBytesApplies(t *testing.T) {
+	table := open(t,
+		protocol.Quota{Resource: "Topic:*", StoredBytes: 100, SendRate: 5}, protocol.Quota{Resource: "Topic:shop-*", StoredBytes: 400},
+		protocol.Quota{Resource: "Topic:shop-eu-*", StoredBytes: 50}, protocol.Quota{Resource: "Topic:shop-big", StoredBytes: 1000},
+		protocol.Quota{Resource: "Topic:bank", StoredBytes: 7})
+	end := int64(0)
+	store := func(topic string, size int32) {
+		table.bytes.Add(&message.Record{Topic: []byte(topic), PhysicalOffset: end, Size: size})
+		end += int64(size)
+	}
+	store("shop-eu-a", 50)
+	store("shop-a", 100)
+	store("shop-big", 200)
+	store(names.Trace, 500)
+	require.ErrorContains(t, table.AdmitBytes("shop-eu-b"), "Topic:shop-eu-* stores 50 B of 50 B")
+	require.ErrorContains(t, table.AdmitBytes("shop-a"), "quota Topic:* exceeded: Topic:shop-a stores")
+	require.NoError(t, table.AdmitBytes("shop-big"))
+	store("%DLQ%shop-billing", 150)
+	require.ErrorContains(t, table.AdmitBytes("shop-big"), "Topic:shop-* stores 500 B of 400 B")
+	for _, topic := range []string{"shop", "bank", "%RETRY%shop-billing", names.Trace} {
+		require.NoError(t, table.AdmitBytes(topic))
+	}
+	usage := table.List().Usage
+	require.Equal(t, []int64{100, 500}, []int64{usage["Topic:*"].UsedBytes, usage["Topic:shop-*"].UsedBytes})
+	require.EqualValues(t, 407, table.Promised())
+
+	files := table.files.(*memoryFiles).content
+	require.NotRegexp(t, "shop|storedBytes", string(files[fileName]), "release 0.5 reads this file")
+	reopened, err := openFiles(table.files)
+	require.NoError(t, err)
+	require.Equal(t, table.List().Quotas, reopened.List().Quotas)
 }

@@ -2,8 +2,11 @@ package quota
 
 import "time"
 
-// LimitsSends reports whether any quota has a send limit.
-func (t *Table) LimitsSends() bool { return t.rules.Load().limits[sending] }
+// LimitsSends reports whether any quota can refuse or delay a send.
+func (t *Table) LimitsSends() bool {
+	r := t.rules.Load()
+	return r.limits[sending] || r.storage.any
+}
 
 // Send is the charge for one send. The zero value has been charged nothing.
 type Send struct {
@@ -22,8 +25,12 @@ func (s *Send) Reset() { s.charges.count, s.cause = 0, nil }
 // refusal for the client.
 func (t *Table) Admit(s *Send, c Caller, messages, bytes int64) error {
 	s.Reset()
+	r := t.rules.Load()
+	if !r.limits[sending] {
+		return nil
+	}
 	names := [kinds][]byte{byTopic: c.Topic, byUser: c.User}
-	if s.charges.match(t.rules.Load(), sending, &names); s.charges.count == 0 {
+	if s.charges.match(r, sending, &names); s.charges.count == 0 {
 		return nil
 	}
 	delayMax := t.DelayMax()

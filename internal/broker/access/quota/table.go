@@ -1,5 +1,5 @@
-// Package quota limits the rates at which topics, consumer groups and users send and receive. It holds the replicated table of
-// quotas, a token bucket for each limit, and the queue of delayed responses. See docs/development/adr/0032-quotas.md.
+// Package quota limits the rates at which topics, consumer groups and users send and receive, and what topics store. It holds the replicated
+// table of quotas, a token bucket for each rate, and the queue of delayed responses. See docs/development/adr/0032-quotas.md.
 //
 // One goroutine sends the delayed responses. The table's writing lock is held across its file I/O.
 package quota
@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -19,10 +20,13 @@ import (
 	"github.com/quorate/quorate/internal/base/lifecycle"
 	"github.com/quorate/quorate/internal/broker/core/changelog"
 	"github.com/quorate/quorate/internal/protocol"
+	"github.com/quorate/quorate/internal/store/topicbytes"
 )
 
 const (
 	fileName = "quotas.json"
+	// storageFileName has the limits of storage, because a prefix in the other file would stop release 0.5 from starting.
+	storageFileName = "storageQuotas.json"
 	// quotasMax keeps the table, which replicas fetch whole, below 2 MiB at the longest names.
 	quotasMax = 4096
 )
@@ -45,11 +49,14 @@ type Files interface {
 // Table holds and enforces the quotas of one broker. Safe for concurrent use. A nil Table limits nothing.
 type Table struct {
 	files    Files
+	bytes    *topicbytes.Counter
+	topics   iter.Seq2[string, int64]
 	started  time.Time // origin of the buckets' monotonic clock
 	delayMax atomic.Int64
 
 	writing sync.Mutex // held across a change and its write to disk
 	rules   atomic.Pointer[rules]
+	unsure  map[string]bool // the files that a failed change may have replaced; guarded by writing
 
 	mu      sync.Mutex // guards all buckets
 	delayed delayQueue
@@ -77,6 +84,7 @@ type rules struct {
 	quotas   map[string]*rule // by resource
 	named    [kinds]map[string]*rule
 	defaults [kinds]*rule
+	storage  storageRules
 	limits   [2]bool       // by direction: whether any quota has such a limit
 	replaced chan struct{} // closed when the next version takes effect
 	digest   changelog.Digest
@@ -93,23 +101,43 @@ type rule struct {
 // usage outlives changes of its quota.
 type usage struct{ delayedNanos, delayed, refused atomic.Int64 }
 
-// Open reads config/quotas.json, which may be missing.
-func Open(cfg Config, files Files) (*Table, error) {
-	t := &Table{files: files, started: time.Now()}
+// fileParts says which limits of a quota each file has.
+var fileParts = map[string]func(protocol.Quota) protocol.Quota{fileName: protocol.Quota.Rates, storageFileName: protocol.Quota.Storage}
+
+// Open reads the quota files, which may be missing. topics yields the number of queues of every topic.
+func Open(cfg Config, files Files, bytes *topicbytes.Counter, topics iter.Seq2[string, int64]) (*Table, error) {
+	t := &Table{files: files, bytes: bytes, topics: topics, started: time.Now(), unsure: map[string]bool{}}
 	t.delayed.wake = lifecycle.NewSignal()
 	t.Reload(cfg)
-	var quotas map[string]protocol.Quota
-	content, err := files.ReadConfigFile(fileName)
+	quotas, err := load(files, fileName)
+	if err != nil {
+		return nil, err
+	}
+	storage, err := load(files, storageFileName)
+	if err != nil {
+		return nil, err
+	}
+	for resource, limits := range storage {
+		q := quotas[resource]
+		q.Resource, q.StoredBytes, q.Topics, q.Queues = resource, limits.StoredBytes, limits.Topics, limits.Queues
+		quotas[resource] = q
+	}
+	t.enforce(new(rules).next(quotas))
+	return t, nil
+}
+
+func load(files Files, name string) (map[string]protocol.Quota, error) {
+	quotas := map[string]protocol.Quota{}
+	content, err := files.ReadConfigFile(name)
 	if err == nil {
 		var invalid map[string]error
 		quotas, invalid, err = decode(content)
 		err = errors.Join(err, errors.Join(slices.Collect(maps.Values(invalid))...))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("load config/%s: %w; correct the file, or delete it and its .bak file and set the quotas again", fileName, err)
+		return nil, fmt.Errorf("load config/%s: %w; correct the file, or delete it and its .bak file and set the quotas again", name, err)
 	}
-	t.rules.Store(new(rules).next(quotas))
-	return t, nil
+	return quotas, nil
 }
 
 // Reload replaces the configuration.
@@ -183,20 +211,46 @@ func (t *Table) replace(quotas map[string]protocol.Quota) error {
 		return nil
 	}
 	next := old.next(quotas)
-	content, err := fastjson.MarshalIndent(protocol.QuotaList{Quotas: next.sorted()})
-	if err == nil {
-		err = t.files.WriteConfigFile(fileName, content)
+	for name, part := range fileParts {
+		if err := t.persist(name, old.part(part), next.part(part)); err != nil {
+			return fmt.Errorf("persist quotas: %w", err)
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("persist quotas: %w", err)
-	}
-	t.rules.Store(next)
+	t.enforce(next)
 	close(old.replaced)
 	t.delayed.release(func(d *delay) bool { return !next.has(d.limit) })
 	return nil
 }
 
-// List returns the quotas and their counters.
+// persist writes one file if its quotas have changed.
+func (t *Table) persist(name string, old, next []protocol.Quota) error {
+	if slices.Equal(old, next) && !t.unsure[name] {
+		return nil
+	}
+	content, err := fastjson.MarshalIndent(protocol.QuotaList{Quotas: next})
+	if err != nil {
+		return err
+	}
+	t.unsure[name] = true
+	return t.files.WriteConfigFile(name, content)
+}
+
+func (t *Table) enforce(next *rules) {
+	t.bytes.TrackPrefixes(slices.Sorted(maps.Keys(next.storage.prefixes)))
+	t.rules.Store(next)
+	clear(t.unsure)
+}
+
+// part returns the sorted quotas of one file.
+func (r *rules) part(of func(protocol.Quota) protocol.Quota) []protocol.Quota {
+	quotas := r.sorted()
+	for i := range quotas {
+		quotas[i] = of(quotas[i])
+	}
+	return slices.DeleteFunc(quotas, protocol.Quota.Unlimited)
+}
+
+// List returns the quotas, their counters and what their topics use.
 func (t *Table) List() protocol.QuotaList {
 	r := t.rules.Load()
 	list := protocol.QuotaList{Quotas: r.sorted(), Usage: map[string]protocol.QuotaUsage{}}
@@ -208,6 +262,7 @@ func (t *Table) List() protocol.QuotaList {
 			list.Usage[resource] = u
 		}
 	}
+	t.measure(list.Quotas, list.Usage)
 	return list
 }
 
@@ -254,6 +309,7 @@ func (r *rules) next(quotas map[string]protocol.Quota) *rules {
 			}
 		}
 		next.quotas[resource] = changed
+		next.storage.add(changed)
 		if name == protocol.QuotaDefault {
 			next.defaults[kind] = changed
 			continue

@@ -2,7 +2,9 @@ package clients
 
 import (
 	"context"
+	"slices"
 
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
 )
@@ -13,8 +15,9 @@ const listedClientsMax = 20_000
 // ListRoute serves QUORATE_LIST_CLIENTS.
 func (r *Registry) ListRoute() remoting.Route { return remoting.Handle(remoting.Admin, r.listClients) }
 
-func (r *Registry) listClients(context.Context, remoting.Call[protocol.ListClientsRequest]) (*remoting.Reply, error) {
+func (r *Registry) listClients(_ context.Context, call remoting.Call[protocol.ListClientsRequest]) (*remoting.Reply, error) {
 	var list protocol.ClientList
+	own, _ := share.Of(call.Caller())
 	add := func(group string, consumer bool, members []Member) {
 		list.Total += len(members)
 		for _, m := range members[:min(len(members), listedClientsMax-len(list.Clients))] {
@@ -29,11 +32,12 @@ func (r *Registry) listClients(context.Context, remoting.Call[protocol.ListClien
 		}
 	}
 	for _, group := range r.ConsumerGroups() {
-		_, members, _ := r.Consumers(group)
-		add(group, true, members)
+		if _, members, _ := r.Consumers(group); own.Group(group) {
+			add(group, true, members)
+		}
 	}
 	for _, group := range r.ProducerGroups() {
-		add(group, false, r.Producers(group))
+		add(group, false, slices.DeleteFunc(r.Producers(group), func(m Member) bool { return !own.User(m.user) }))
 	}
 	return jsonReply(list)
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/cluster/membership"
 	"github.com/quorate/quorate/internal/protocol"
@@ -152,9 +153,10 @@ func (r *Registry) withQueues(d membership.Group) *membership.Group {
 // listMembers is QUORATE_LIST_MEMBERS.
 func (r *Registry) listMembers(_ context.Context, call remoting.Call[protocol.ListMembersRequest]) (*remoting.Reply, error) {
 	var page membership.Page
+	own, _ := share.Of(call.Caller())
 	size := int64(0)
 	for _, name := range r.ConsumerGroups() {
-		if name <= call.Header.After {
+		if name <= call.Header.After || !own.Group(name) {
 			continue
 		}
 		if page.More = size >= pageBytesMax; page.More {

@@ -11,10 +11,12 @@ import (
 	"github.com/quorate/quorate/internal/broker/core/changelog"
 	"github.com/quorate/quorate/internal/broker/core/meter"
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 // Progress forgets the consumer offsets of a group (offset.Table).
@@ -38,8 +40,7 @@ type Handlers struct {
 	Meter      *meter.Table
 	Dependents Dependents
 	// Log carries out deletions; nil: they change this broker alone, at once.
-	Log     DeletionLog
-	Updates topic.UpdateLog
+	Log DeletionLog
 }
 
 // Dependents is state that is deleted with its group.
@@ -66,7 +67,7 @@ func (h *Handlers) update(ctx context.Context, call remoting.Call[protocol.Updat
 	if err := call.JSON("subscription group", protocol.InvalidParameter, &c); err != nil {
 		return nil, err
 	}
-	return h.put(ctx, call.Conn, call.Command, []Config{c})
+	return h.put(ctx, call.Caller(), []Config{c})
 }
 
 type listBody struct {
@@ -91,10 +92,10 @@ func (h *Handlers) updateList(
 			return nil, protocol.Errorf(protocol.InvalidParameter, "subscription groups: %v", err)
 		}
 	}
-	return h.put(ctx, call.Conn, call.Command, cs)
+	return h.put(ctx, call.Caller(), cs)
 }
 
-func (h *Handlers) put(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command, cs []Config) (*remoting.Reply, error) {
+func (h *Handlers) put(ctx context.Context, caller any, cs []Config) (*remoting.Reply, error) {
 	before := make([]*Config, len(cs))
 	for i := range cs {
 		before[i] = h.Table.get(cs[i].Name)
@@ -114,15 +115,15 @@ func (h *Handlers) put(ctx context.Context, conn *remoting.Conn, cmd *protocol.C
 		return nil, err
 	}
 	for i, old := range before {
-		if now := h.Table.get(cs[i].Name); old != nil && now != nil {
-			h.Updates.Updated(conn, cmd, "Group:"+now.Name, *old, *now)
-		}
+		audit.Changed(caller, "Group:"+cs[i].Name, old, h.Table.get(cs[i].Name))
 	}
 	return &remoting.Reply{}, h.Replicas.Tell(ctx)
 }
 
 func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.DeleteSubscriptionGroupRequest]) (*remoting.Reply, error) {
 	name := call.Header.GroupName
+	before := h.Table.get(name)
+	defer func() { audit.Changed(call.Caller(), "Group:"+name, before, h.Table.get(name)) }()
 	if h.Log != nil {
 		if err := h.Log.DeleteGroup(ctx, name, call.Header.CleanOffset); err != nil {
 			return nil, err
@@ -147,11 +148,16 @@ func (h *Handlers) remove(ctx context.Context, call remoting.Call[protocol.Delet
 
 // all is GET_ALL_SUBSCRIPTIONGROUP_CONFIG, in pages by name when the caller asks for them.
 func (h *Handlers) all(_ context.Context, call remoting.Call[protocol.GetAllSubscriptionGroupRequest]) (*remoting.Reply, error) {
-	if cursor := call.Command.Ext.Get(changelog.ExtCursor); cursor != "" {
+	own, limited := share.Of(call.Caller())
+	if cursor := call.Command.Ext.Get(changelog.ExtCursor); cursor != "" && !limited {
 		d := h.Table.page(cursor)
 		return d.Span.Reply(d)
 	}
 	v := h.Table.view()
+	if all := v.Snapshot; limited {
+		part := &Snapshot{Version: all.Version, Groups: share.Pick(all.Groups, own.Group), Forbidden: share.Pick(all.Forbidden, own.Group)}
+		v = paging.NewView(part, part.Groups)
+	}
 	s := v.Snapshot
 	groups, forbidden := s.Groups, s.Forbidden
 	if r, live := call.Header, h.Table.live.Load(); r.GroupSeq != nil && live.SplitMetadata {
@@ -189,9 +195,11 @@ func (h *Handlers) forbidden(ctx context.Context, call remoting.Call[protocol.Up
 		if err := cmp.Or(topic.CheckExisting(r.Group), topic.CheckExisting(r.Topic)); err != nil && !*r.Readable {
 			return nil, protocol.Errorf(protocol.InvalidParameter, "consumer group or topic: %v", err)
 		}
+		key, was := "readable."+r.Topic, !h.Table.ReadForbidden([]byte(r.Group), []byte(r.Topic))
 		if err := h.Table.SetReadForbidden(r.Group, r.Topic, !*r.Readable); err != nil {
 			return nil, err
 		}
+		audit.Changed(call.Caller(), "Group:"+r.Group, map[string]bool{key: was}, map[string]bool{key: *r.Readable})
 		if err := h.Replicas.Tell(ctx); err != nil {
 			return nil, err
 		}

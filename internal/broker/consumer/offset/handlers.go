@@ -236,7 +236,7 @@ func (h *Handlers) clone(ctx context.Context, c remoting.Call[protocol.CloneGrou
 			h.Logger.Warn("offsets not cloned: the topic does not exist", "topic", topic)
 			continue
 		}
-		if err := h.cloneTopic(ctx, c.Header, topic); err != nil {
+		if err := h.cloneTopic(ctx, c.Caller(), c.Header, topic); err != nil {
 			return nil, err
 		}
 	}
@@ -244,7 +244,7 @@ func (h *Handlers) clone(ctx context.Context, c remoting.Call[protocol.CloneGrou
 }
 
 // cloneTopic resets a destination that is pulling, because its consumers would overwrite the offsets otherwise.
-func (h *Handlers) cloneTopic(ctx context.Context, r *protocol.CloneGroupOffsetRequest, topic string) error {
+func (h *Handlers) cloneTopic(ctx context.Context, caller any, r *protocol.CloneGroupOffsetRequest, topic string) error {
 	online := len(h.Online(r.DestGroup)) > 0
 	if online && !r.Offline {
 		return protocol.Errorf(protocol.SystemError, "group %q is online: its consumers would overwrite the offsets; stop them first", r.DestGroup)
@@ -257,10 +257,12 @@ func (h *Handlers) cloneTopic(ctx context.Context, r *protocol.CloneGroupOffsetR
 		return err
 	}
 	m := Move{Group: r.DestGroup, Topic: topic, Targets: targets, set: h.Table.overwrite}
-	if !online || h.Replica() || !h.pulls(m) {
-		return h.move(ctx, m)
-	}
-	return h.moveMembers(ctx, &protocol.ResetOffsetRequest{Group: m.Group, Topic: topic, IsForce: true}, m, h.ServerSideReset())
+	return h.audited(caller, m, func() error {
+		if !online || h.Replica() || !h.pulls(m) {
+			return h.move(ctx, m)
+		}
+		return h.moveMembers(ctx, &protocol.ResetOffsetRequest{Group: m.Group, Topic: topic, IsForce: true}, m, h.ServerSideReset())
+	})
 }
 
 // pulls reports whether a group subscribes to the queues of a move, or has pulled from one.

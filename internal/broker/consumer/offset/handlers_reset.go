@@ -3,6 +3,7 @@ package offset
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 // ResetBody is the body of RESET_CONSUMER_CLIENT_OFFSET and of the answer to INVOKE_BROKER_TO_RESET_OFFSET
@@ -63,10 +65,28 @@ func (h *Handlers) reset(ctx context.Context, c remoting.Call[protocol.ResetOffs
 	if err != nil {
 		return nil, err
 	}
-	if err := h.moveMembers(ctx, r, move, serverSide); err != nil {
+	if err := h.audited(c.Caller(), move, func() error { return h.moveMembers(ctx, r, move, serverSide) }); err != nil {
 		return nil, err
 	}
 	return reply, h.settle(ctx)
+}
+
+// audited makes an operator's move, and reports the offsets before and after it to the audit log.
+func (h *Handlers) audited(caller any, m Move, move func() error) error {
+	before, after := map[string]int64{}, map[string]int64{}
+	for id, target := range m.Targets {
+		key := fmt.Sprintf("offset.%s.%d", m.Topic, id)
+		if have, err := h.committed(m.Group, m.Topic, id); err != nil {
+			return err
+		} else if after[key] = target; have >= 0 {
+			before[key] = have
+		}
+	}
+	err := move()
+	if err == nil {
+		audit.Changed(caller, "Group:"+m.Group, before, after)
+	}
+	return err
 }
 
 // checkUncommitted is for the queues in which a move may only go back and its group has no offset. Nothing shows how far the group has

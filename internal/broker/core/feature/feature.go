@@ -21,10 +21,13 @@ type Name string
 const required = "timers,pop,acl,scaling,quotas,tier,static,lmq,mirror,operations,delete-offsets"
 
 // Supported is the list that this release sends to its master. Append the Name of each feature that the previous release lacks.
-const Supported = required + "," + string(Hiding)
+const Supported = required + "," + string(Hiding) + "," + string(StorageQuotas)
 
 // Hiding covers purges and the maximum age of a topic.
 const Hiding Name = "purge-and-max-age"
+
+// StorageQuotas covers the limits of stored bytes, topics and queues.
+const StorageQuotas Name = "storage-quotas"
 
 // ErrTooOld refuses replication with a broker that precedes the previous release.
 var ErrTooOld = errors.New("it runs Quorate 0.4 or older, which cannot share a replica group with this release; upgrade it to 0.5 or later")

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/base/lifecycle"
 	"github.com/quorate/quorate/internal/base/watermark"
 	"github.com/quorate/quorate/internal/broker/core/logread"
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/broker/core/write"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
@@ -32,7 +33,12 @@ func (l *Lot) Routes(marks *store.Store) []remoting.Route {
 
 func (h *handlers) list(_ context.Context, call remoting.Call[protocol.ListParkedRequest]) (_ *remoting.Reply, err error) {
 	list := protocol.ParkedList{Entries: []protocol.ParkedMessage{}}
-	list.Next, list.More, err = h.page(call.Header.From, "", func(e entry) { list.Entries = append(list.Entries, e.ParkedMessage) })
+	own, _ := share.Of(call.Caller())
+	list.Next, list.More, err = h.page(call.Header.From, "", func(e entry) {
+		if own.Topic(e.Topic) {
+			list.Entries = append(list.Entries, e.ParkedMessage)
+		}
+	})
 	if err != nil {
 		return nil, protocol.Errorf(protocol.SystemError, "cannot read the list of parked messages: %v", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/broker/core/logread"
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/broker/deferred/dueindex"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/protocol"
@@ -44,12 +45,13 @@ func (t *Timers) list(ctx context.Context, c remoting.Call[protocol.ListTimersRe
 	if err := t.catchUp(ctx, false); err != nil {
 		return nil, err
 	}
-	page, err := t.page(c.Header.Topic, from, int(c.Header.Limit))
+	own, limited := share.Of(c.Caller())
+	page, err := t.page(own, limited, c.Header.Topic, from, int(c.Header.Limit))
 	if err != nil {
 		return nil, err
 	}
 	for name, n := range t.index.Counts() {
-		if c.Header.Topic == "" || name == c.Header.Topic {
+		if (c.Header.Topic == "" || name == c.Header.Topic) && own.Topic(name) {
 			page.Total += n
 		}
 	}
@@ -60,13 +62,17 @@ func (t *Timers) list(ctx context.Context, c remoting.Call[protocol.ListTimersRe
 	return &remoting.Reply{Body: body}, err
 }
 
-func (t *Timers) page(name string, from dueindex.Key, limit int) (protocol.TimerList, error) {
+func (t *Timers) page(own share.Share, limited bool, name string, from dueindex.Key, limit int) (protocol.TimerList, error) {
 	page := protocol.TimerList{Timers: []protocol.PendingTimer{}}
 	records, hash := reader{log: t.deps.Log}, dueindex.TopicHash([]byte(name))
 	var entries, size int
+	owned := map[uint32]bool{} // the hashes of the caller's topics, so that no record of another one is read
+	for topic := range share.Pick(t.index.Counts(), own.Topic) {
+		owned[dueindex.TopicHash([]byte(topic))] = true
+	}
 	err := t.index.Scan(from, func(e dueindex.Entry) (bool, error) {
 		if entries++; entries <= pageEntriesMax {
-			if name != "" && e.Topic != hash {
+			if name != "" && e.Topic != hash || limited && !owned[e.Topic] {
 				return true, nil
 			}
 			if waits, err := t.waits(e); !waits {
@@ -79,7 +85,7 @@ func (t *Timers) page(name string, from dueindex.Key, limit int) (protocol.Timer
 		}
 		size += int(e.Size)
 		timer, err := t.summarize(&records, e)
-		if (name == "" || timer.Topic == name) && e.Offset >= t.deps.Topics.DroppedBefore(timer.Topic, nil) {
+		if (name == "" || timer.Topic == name) && own.Topic(timer.Topic) && e.Offset >= t.deps.Topics.DroppedBefore(timer.Topic, nil) {
 			page.Timers = append(page.Timers, timer)
 		}
 		return true, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/core/logread"
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/broker/core/tombstone"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/message"
@@ -16,19 +17,20 @@ import (
 	"github.com/quorate/quorate/internal/store"
 )
 
-// listedMax bounds the records that one request reads.
+// listedMax bounds the transactions in one response.
 const listedMax = 1000
 
 // ListRoute serves QUORATE_LIST_TRANSACTIONS.
 func (t *Transactions) ListRoute() remoting.Route { return remoting.Handle(remoting.Admin, t.list) }
 
-func (t *Transactions) list(ctx context.Context, _ remoting.Call[protocol.ListTransactionsRequest]) (*remoting.Reply, error) {
+func (t *Transactions) list(ctx context.Context, call remoting.Call[protocol.ListTransactionsRequest]) (*remoting.Reply, error) {
 	select {
 	case <-*t.loaded.Load():
 	default:
 		return nil, protocol.Errorf(protocol.ServiceNotAvailable, "transaction state is not loaded: the broker is a replica or has just become master")
 	}
 	var list protocol.TransactionList
+	own, _ := share.Of(call.Caller())
 	low, high := t.deps.Log.QueueBounds(topic.Half, 0)
 	for offset := t.nextUndecided(low); offset < high && ctx.Err() == nil; offset = t.nextUndecided(offset + 1) {
 		if len(list.Transactions) == listedMax {
@@ -42,7 +44,7 @@ func (t *Transactions) list(ctx context.Context, _ remoting.Call[protocol.ListTr
 		if err != nil {
 			return nil, err
 		}
-		if !errors.Is(t.checkDestination(&r), tombstone.ErrDeleted) {
+		if own.Topic(r.Properties.Get(message.RealTopic)) && !errors.Is(t.checkDestination(&r), tombstone.ErrDeleted) {
 			list.Transactions = append(list.Transactions, t.describe(&r))
 		}
 		release()

@@ -3,16 +3,19 @@ package pop
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/cluster/nameservers"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 const (
@@ -63,17 +66,27 @@ func (a *Assigner) setMode(ctx context.Context, c remoting.Call[protocol.SetMess
 			return nil, err
 		}
 	}
+	describe := func() any {
+		m := (*a.Modes.table.Load())[subscription{mode.Topic, mode.ConsumerGroup}]
+		return map[string]any{"mode." + mode.Topic: m.Mode, "popShareQueueNum." + mode.Topic: m.PopShareQueueNum}
+	}
+	before := describe()
 	if err := a.Modes.set(mode); err != nil {
 		return nil, err
 	}
+	audit.Changed(c.Caller(), "Group:"+mode.ConsumerGroup, before, describe())
 	return &remoting.Reply{}, a.Replicate(ctx)
 }
 
 func (a *Assigner) allModes(_ context.Context, c remoting.Call[protocol.GetAllMessageRequestModeRequest]) (*remoting.Reply, error) {
-	if a.Modes.digest.Load().Known(c.Command) {
+	table := *a.Modes.table.Load()
+	if own, limited := share.Of(c.Caller()); limited {
+		table = maps.Clone(table)
+		maps.DeleteFunc(table, func(s subscription, _ protocol.SetMessageRequestModeRequestBody) bool { return !own.Group(s.group) })
+	} else if a.Modes.digest.Load().Known(c.Command) {
 		return &remoting.Reply{}, nil
 	}
-	return paging.Reply(a.Modes.table.Load().document(), nil)
+	return paging.Reply(table.document(), nil)
 }
 
 // query omits the list when the topic or the consumer is unknown. The client then keeps its queues.

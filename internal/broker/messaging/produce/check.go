@@ -78,6 +78,7 @@ func (o *op) enter(c *topic.Config) (_ *topic.Config, err error) {
 	namespaces, namespace := o.h.deps.Namespaces, o.view.Namespace
 	if c == nil {
 		if !o.slow {
+			o.creator = o.h.deps.CreatorOf(o.x.Conn, &o.x.Command)
 			return nil, errNeedsFiles
 		}
 		if c, err = o.create(); err != nil {
@@ -109,13 +110,18 @@ func (o *op) create() (*topic.Config, error) {
 			sysFlag = unitSubFlag
 		}
 	}
-	c, err := o.h.deps.Topics.CreateOnSend(string(v.Topic), string(v.DefaultTopic), v.DefaultTopicQueueNums, sysFlag)
+	if o.creator == nil {
+		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q has just been deleted", v.Topic)
+	}
+	c, err := o.h.deps.Topics.CreateOnSend(string(v.Topic), string(v.DefaultTopic), v.DefaultTopicQueueNums, sysFlag, o.creator)
 	switch {
 	case errors.Is(err, topic.ErrAutoCreateOff), errors.Is(err, topic.ErrNoTemplate):
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist, apply first please: %s", v.Topic, err.Error())
 	case errors.Is(err, topic.ErrNoQueues):
 		return nil, protocol.Errorf(protocol.InvalidParameter, "topic %q cannot be created with defaultTopicQueueNums=%d: %s",
 			v.Topic, v.DefaultTopicQueueNums, err.Error())
+	case errors.As(err, new(*protocol.Error)): // from access control or a quota
+		return nil, err
 	case err != nil:
 		o.h.deps.Logger.Error("cannot auto-create topic", "topic", string(v.Topic), "error", err)
 		return nil, protocol.Errorf(protocol.TopicNotExist, "topic %q does not exist and could not be created; check the broker's disk and log", v.Topic)

@@ -101,6 +101,8 @@ type Deps struct {
 	// Tombstones refuses messages that would wait for a topic that is being deleted.
 	Tombstones *tombstone.Set
 	Throttle   Throttle
+	// CreatorOf identifies the sender of a message to a topic that does not exist.
+	CreatorOf func(*remoting.Conn, *protocol.Command) topic.Creator
 	// Gate refuses the sends to a retiring replica group or a paused topic.
 	Gate *sendgate.Gate
 	// Light checks the messages for LMQs and lite topics.

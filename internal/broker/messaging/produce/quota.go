@@ -36,7 +36,7 @@ func (a *account) reset() {
 // verified it if authentication is on. The messages that an acting master forwards are the cluster's own writes.
 func (o *op) identify(conn *remoting.Conn, cmd *protocol.Command) {
 	q := &o.h.deps.Throttle
-	if bytes.HasPrefix(o.view.ProducerGroup, []byte("InnerProducerGroup_")) && q.Trusted(conn, cmd) {
+	if !q.Table.LimitsSends() || bytes.HasPrefix(o.view.ProducerGroup, []byte("InnerProducerGroup_")) && q.Trusted(conn, cmd) {
 		return
 	}
 	o.account.limited, o.account.user = true, append(o.account.user[:0], quota.User(cmd)...)
@@ -47,6 +47,11 @@ func (o *op) identify(conn *remoting.Conn, cmd *protocol.Command) {
 func (o *op) charge(messages int) error {
 	if !o.account.limited || redelivery(o.topic.Name) || o.h.deps.Replica() {
 		return nil
+	}
+	if o.runTopic() == nil { // a run is admitted as a whole
+		if err := o.h.deps.Throttle.Table.AdmitBytes(o.topic.Name); err != nil {
+			return err
+		}
 	}
 	caller, size := quota.Caller{Topic: o.view.Topic, User: o.account.user}, len(o.body)+len(o.view.Properties)
 	return o.h.deps.Throttle.Table.Admit(&o.account.Send, caller, int64(messages), int64(size))
@@ -78,9 +83,6 @@ func (o *op) Resume(b *remoting.Batch) {
 // throttleReply charges a reply message and waits for its debt, on the request's own goroutine.
 func (o *op) throttleReply(ctx context.Context, conn *remoting.Conn, cmd *protocol.Command) error {
 	table := o.h.deps.Throttle.Table
-	if !table.LimitsSends() {
-		return nil
-	}
 	o.identify(conn, cmd)
 	if err := o.charge(1); err != nil {
 		return err

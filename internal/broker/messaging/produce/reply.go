@@ -45,6 +45,9 @@ func (h *Handlers) pushReply(ctx context.Context, r *protocol.SendMessageRequest
 		DefaultTopicQueueNums: r.DefaultTopicQueueNums, QueueID: r.QueueID, SysFlag: r.SysFlag, BornTimestamp: r.BornTimestamp,
 		Flag: r.Flag, Properties: []byte(r.Properties),
 	}
+	if h.deps.Topics.Get(r.Topic) == nil {
+		o.creator = h.deps.CreatorOf(conn, cmd)
+	}
 	if err := o.prepare(); err != nil {
 		code, text := wire(err)
 		return nil, protocol.Errorf(code, "%s: %s", write.Admission, text)

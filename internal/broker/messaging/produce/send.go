@@ -39,7 +39,8 @@ type op struct {
 	result  write.Result // while it waits to be answered
 	dedup   dedup.Send
 	account account
-	place   place // only for a static topic
+	creator topic.Creator // set only if the topic was missing
+	place   place         // only for a static topic
 
 	entryProps message.Properties // the properties of a batch's entries, one after another
 
@@ -68,9 +69,7 @@ func (h *Handlers) send(x *remoting.Exchange, decode func(protocol.ExtFields, *p
 		return
 	}
 	o.body, o.born = x.Command.Body, bornHost(x, o.view.PassedOn)
-	if h.deps.Throttle.Table.LimitsSends() {
-		o.identify(x.Conn, &x.Command)
-	}
+	o.identify(x.Conn, &x.Command)
 	o.run()
 }
 
@@ -296,6 +295,7 @@ func (o *op) free() {
 func (o *op) recycle() {
 	o.x, o.topic, o.body, o.unique, o.slow, o.due = nil, nil, nil, nil, false, 0
 	o.account.reset()
+	o.creator = nil
 	o.view = protocol.SendView{}
 	o.msg = message.Message{}
 	o.h.ops.Put(o)

@@ -152,10 +152,10 @@ func TestSendChecksInOrder(t *testing.T) {
 	put(t, r, ordered)
 	put(t, r, topic.Config{Name: "Compacted", ReadQueues: 1, WriteQueues: 1, Perm: 6, Attributes: map[string]string{"cleanup.policy": "COMPACTION"}})
 	put(t, r, topic.Config{Name: "ReadOnly", ReadQueues: 1, WriteQueues: 0, Perm: 4})
-	_, err := r.Topics.CreateOnSend("%RETRY%unknown", topic.Template, 1, 0)
+	_, err := r.Topics.CreateOnSend("%RETRY%unknown", topic.Template, 1, 0, rig.Anyone{})
 	require.NoError(t, err)
 	noGroups := rig.New(t, rig.Options{Groups: func(s *group.Reloadable) { s.AutoCreate = false }, Topics: func(s *topic.Reloadable) { s.AutoCreate = false }})
-	_, err = noGroups.Topics.CreateOnSend("%RETRY%unknown", topic.Template, 1, 0)
+	_, err = noGroups.Topics.CreateOnSend("%RETRY%unknown", topic.Template, 1, 0, rig.Anyone{})
 	require.NoError(t, err)
 	put(t, noGroups, plain("Known"))
 

@@ -30,6 +30,7 @@ type Handlers struct {
 	Replica      func() bool
 	BrokerName   string
 	BodyBytesMax int
+	CreatorOf    func(*remoting.Conn, *protocol.Command) topic.Creator
 }
 
 // Routes lists the request.
@@ -40,7 +41,7 @@ func (h *Handlers) Routes() []remoting.Route {
 func (h *Handlers) resolve(ctx context.Context, call remoting.Call[protocol.ResolveClientRequest]) (*remoting.Reply, error) {
 	r := call.Header
 	if r.Create && h.Topics.Get(r.Topic) == nil && !strings.HasPrefix(r.Topic, topic.RetryPrefix) && !h.Topics.System(r.Topic) {
-		if err := h.create(ctx, r.Topic); err != nil {
+		if err := h.create(ctx, r.Topic, h.CreatorOf(call.Conn, call.Command)); err != nil {
 			return nil, err
 		}
 	}
@@ -79,11 +80,11 @@ func liteQuota(g *group.Config) int32 {
 }
 
 // create does nothing if automatic creation is off.
-func (h *Handlers) create(ctx context.Context, name string) error {
+func (h *Handlers) create(ctx context.Context, name string, by topic.Creator) error {
 	if h.Replica() {
 		return protocol.Errorf(protocol.SlaveNotAvailable, "this broker is a replica; topics are created on the master")
 	}
-	_, err := h.Topics.CreateOnSend(name, topic.Template, autoQueues, 0)
+	_, err := h.Topics.CreateOnSend(name, topic.Template, autoQueues, 0, by)
 	if errors.Is(err, topic.ErrAutoCreateOff) || errors.Is(err, topic.ErrNoTemplate) {
 		return nil
 	}

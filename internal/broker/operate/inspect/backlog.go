@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
@@ -12,10 +13,14 @@ import (
 
 // backlogs is QUORATE_LIST_BACKLOGS. Unlike GET_BROKER_CONSUME_STATS it reads no record and has no entry per queue, so it is
 // cheap enough to poll.
-func (h *Handlers) backlogs(ctx context.Context, _ remoting.Call[protocol.ListBacklogsRequest]) (*remoting.Reply, error) {
+func (h *Handlers) backlogs(ctx context.Context, call remoting.Call[protocol.ListBacklogsRequest]) (*remoting.Reply, error) {
 	groups := map[string][]protocol.TopicBacklog{}
 	var lmqGroups []string
+	own, _ := share.Of(call.Caller())
 	for _, g := range h.Groups.All() {
+		if !own.Group(g.Name) {
+			continue
+		}
 		groups[g.Name] = []protocol.TopicBacklog{}
 		if slices.ContainsFunc(h.Progress.Topics(g.Name), names.IsLMQ) {
 			lmqGroups = append(lmqGroups, g.Name)

@@ -12,10 +12,12 @@ import (
 	"github.com/quorate/quorate/internal/broker/consumer/group"
 	"github.com/quorate/quorate/internal/broker/core/meter"
 	"github.com/quorate/quorate/internal/broker/core/paging"
+	"github.com/quorate/quorate/internal/broker/core/share"
 	"github.com/quorate/quorate/internal/broker/messaging/lite"
 	"github.com/quorate/quorate/internal/broker/topic"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 	"github.com/quorate/quorate/internal/store"
 )
 
@@ -108,6 +110,7 @@ func (h *Handlers) Routes() []remoting.Route {
 }
 
 func (h *Handlers) updateConfig(_ context.Context, call remoting.Call[protocol.UpdateBrokerConfigRequest]) (*remoting.Reply, error) {
+	defer audit.WatchConfig(call.Caller(), "Broker:"+h.Self.Broker, h.Settings.Text)()
 	advice, err := h.Settings.Update(call.Body)
 	if err != nil {
 		return nil, err
@@ -119,16 +122,35 @@ func (h *Handlers) updateConfig(_ context.Context, call remoting.Call[protocol.U
 	return &remoting.Reply{Header: &protocol.UpdateBrokerConfigResponse{Version: version, Advice: strings.Join(advice, "\n")}}, nil
 }
 
-func (h *Handlers) config(context.Context, remoting.Call[protocol.GetBrokerConfigRequest]) (*remoting.Reply, error) {
+func (h *Handlers) config(_ context.Context, call remoting.Call[protocol.GetBrokerConfigRequest]) (*remoting.Reply, error) {
 	text, err := h.Settings.Text()
 	if err != nil {
 		return nil, err
+	}
+	if _, limited := share.Of(call.Caller()); limited {
+		text = retentionKeys(text)
 	}
 	version, err := h.version()
 	if err != nil {
 		return nil, err
 	}
 	return &remoting.Reply{Header: &protocol.GetBrokerConfigResponse{Version: version}, Body: []byte(text)}, nil
+}
+
+// retentionKeys returns the part of a configuration that says how long a topic's messages are kept, which every user may read.
+func retentionKeys(text string) string {
+	var kept strings.Builder
+	for line := range strings.Lines(text) {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
+		case "fileReservedTime", "tieredStoreFileReservedTime", "tieredStoreReadOnly":
+			kept.WriteString(line)
+		case "tieredStoreUrl":
+			if value != "" {
+				kept.WriteString(key + "=******\n")
+			}
+		}
+	}
+	return kept.String()
 }
 
 func (h *Handlers) version() (string, error) {

@@ -32,6 +32,7 @@ import (
 	"github.com/quorate/quorate/internal/replication"
 	"github.com/quorate/quorate/internal/security/tlsgate"
 	"github.com/quorate/quorate/internal/store"
+	"github.com/quorate/quorate/internal/store/topicbytes"
 )
 
 // Store is the storage engine (archive.Store).
@@ -83,6 +84,7 @@ type Sources struct {
 	Dedup           *dedup.Window // nil without deduplication
 	Timers          *timer.Timers
 	Quotas          *quota.Table
+	TopicBytes      *topicbytes.Counter
 	Conditions      *condition.Set
 	Shed            *overload.Counter
 	Retention       func() Retention
@@ -141,6 +143,7 @@ func (c *Collector) fill(ctx context.Context, to *exporter.Page, detail bool) {
 	p := &page{Page: to, now: time.Now(), detail: detail}
 	if detail {
 		c.traffic(ctx, p)
+		c.storedBytes(p)
 		c.consumers(p)
 		c.lag(ctx, p)
 	}

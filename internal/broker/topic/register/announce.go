@@ -15,6 +15,15 @@ const changesOnly = "0/0"
 
 // refresh brings one NameServer up to date and returns the change of the topic table that it has now.
 func (r *Registrar) refresh(ctx context.Context, t *target) (change int64, err error) {
+	known := t.known.Load()
+	if change, err = r.announce(ctx, t); err == nil && change != known {
+		err = r.withdrawDeleted(ctx, t, known)
+	}
+	return change, err
+}
+
+// announce is refresh for the topics that exist.
+func (r *Registrar) announce(ctx context.Context, t *target) (change int64, err error) {
 	if t.stale.Swap(false) {
 		t.outdated = true
 	}
@@ -26,6 +35,7 @@ func (r *Registrar) refresh(ctx context.Context, t *target) (change int64, err e
 	if err != nil {
 		return 0, err
 	}
+	t.keepsAbsent = state.keepsAbsent
 	due := r.cfg.Force && time.Since(t.fullAt) >= min(max(r.cfg.Period, periodMin), periodMax)
 	if state.lost || due && !state.complete {
 		return r.full(ctx, t, state.lost)

@@ -13,9 +13,12 @@ import (
 )
 
 // part has the topics of one REGISTER_BROKER request and the summaries of the static ones, as JSON objects.
-type part struct{ topics, mappings []byte }
+type part struct {
+	topics, mappings []byte
+	ext              protocol.ExtFields // further header fields
+}
 
-var noTopics = part{[]byte("{}"), []byte("{}")}
+var noTopics = part{topics: []byte("{}"), mappings: []byte("{}")}
 
 // body adds the data version, which differs between NameServers. It joins the text itself, because fastjson would parse the part again.
 func (p part) body(version protocol.DataVersion) ([]byte, error) {

@@ -129,21 +129,22 @@ type rank struct {
 
 // target is one NameServer and what it knows of us.
 type target struct {
-	addr       string
-	known      watermark.Watermark // changes of the table that it has
-	moves      watermark.Watermark // location.moves of the address that it has
-	registered atomic.Bool
-	stale      atomic.Bool // it was told what holds no more
-	wake       atomic.Pointer[context.CancelFunc]
-	ever       atomic.Bool
-	sent       bool
-	version    protocol.DataVersion // of the last REGISTER_BROKER, if one was sent
-	outdated   bool                 // stale was set, and no full registration has succeeded since
-	fullAt     time.Time            // of the last full or periodic registration
-	kvNoted    string               // the key-value version of which KVChanged has told
-	failing    atomic.Bool
-	waiting    atomic.Pointer[time.Time] // when the first request since the last success was sent; nil if there is none
-	kvVersion  atomic.Pointer[string]    // see protocol.FieldKVVersion; nil or empty if unknown
+	addr        string
+	known       watermark.Watermark // changes of the table that it has
+	moves       watermark.Watermark // location.moves of the address that it has
+	registered  atomic.Bool
+	stale       atomic.Bool // it was told what holds no more
+	wake        atomic.Pointer[context.CancelFunc]
+	ever        atomic.Bool
+	sent        bool
+	version     protocol.DataVersion // of the last REGISTER_BROKER, if one was sent
+	outdated    bool                 // stale was set, and no full registration has succeeded since
+	fullAt      time.Time            // of the last full or periodic registration
+	keepsAbsent bool                 // at the last query, it kept the topics that a registration lacks
+	kvNoted     string               // the key-value version of which KVChanged has told
+	failing     atomic.Bool
+	waiting     atomic.Pointer[time.Time] // when the first request since the last success was sent; nil if there is none
+	kvVersion   atomic.Pointer[string]    // see protocol.FieldKVVersion; nil or empty if unknown
 }
 
 // New starts nothing. The list of NameServers may change.
@@ -332,6 +333,7 @@ func (r *Registrar) register(ctx context.Context, t *target, version protocol.Da
 		request.EnableActingMaster, request.HeartbeatTimeoutMillis = &r.self.Acting, &timeout
 	}
 	cmd := protocol.NewRequest(request, body)
+	cmd.Ext = append(cmd.Ext, p.ext...)
 	if label != "" {
 		cmd.Ext = cmd.Ext.Add(protocol.ExtRegisterPart, label)
 	}

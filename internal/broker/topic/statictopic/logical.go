@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/protocol/static"
 	"github.com/quorate/quorate/internal/remoting"
+	"github.com/quorate/quorate/internal/security/audit"
 )
 
 // FieldUnsealed marks the response to a physical pull whose queue may still grow. Its end is then not the end of the item.
@@ -142,10 +143,12 @@ func (q *Queues) update(ctx context.Context, call remoting.Call[protocol.CreateS
 	if r.TopicSysFlag != nil {
 		c.SysFlag = *r.TopicSysFlag
 	}
+	before := q.deps.Topics.Lookup([]byte(c.Name))
 	end, err := q.put(ctx, c, r.Attributes, r.Force != nil && *r.Force)
 	if err != nil {
 		return nil, err
 	}
+	audit.Changed(call.Caller(), "Topic:"+c.Name, before, q.deps.Topics.Lookup([]byte(c.Name)))
 	q.deps.Logger.Info("static topic mapping stored", "topic", c.Name, "epoch", m.Epoch, "queues", m.TotalQueues, "owned", len(m.OwnedIDs()))
 	within, cancel := context.WithTimeout(ctx, sealWait)
 	defer cancel()

@@ -38,10 +38,13 @@ export class ApiError extends Error {
   }
 }
 
+/** A browser would resolve the names . and .. as parts of the path. */
+const pathSegment = (name: string) => (name === '.' || name === '..' ? `${name} ` : name);
+
 export function apiUrl(path: keyof paths, params: object): string {
   const values: Record<string, unknown> = { ...params };
   const query = Object.entries(values).filter(([name]) => !path.includes(`{${name}}`));
-  const filled = path.replace(/{(\w+)}/g, (_, name: string) => encodeURIComponent(String(values[name])));
+  const filled = path.replace(/{(\w+)}/g, (_, name: string) => encodeURIComponent(pathSegment(String(values[name]))));
   return withQuery('/api/v1' + filled, Object.fromEntries(query));
 }
 

@@ -60,3 +60,19 @@ export function useSession() {
   if (!session) throw new Error('useSession needs a SessionContext');
   return session;
 }
+
+const RIGHTS_REFRESH_MS = 30_000;
+const UNKNOWN_RIGHTS: Schemas['Rights'] = { ownShareOnly: false, denied: [] };
+
+/** Returns nothing while loading. If the rights cannot be read, the pages offer everything, and the brokers decide. */
+export function useRights(resource = 'Cluster'): Schemas['Rights'] | undefined {
+  const checked = useSession().accessControl;
+  const options = { refreshInterval: RIGHTS_REFRESH_MS, dedupingInterval: REFRESH_MS };
+  const { data, error } = useApi('/rights', checked ? { resource } : null, options);
+  return data ?? (error || !checked ? UNKNOWN_RIGHTS : undefined);
+}
+
+/** False for a team that sees only its own topics and consumer groups, and while that is unknown. */
+export function useSeesCluster(): boolean {
+  return useRights()?.ownShareOnly === false;
+}

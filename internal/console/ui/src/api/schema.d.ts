@@ -409,7 +409,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Drain broker */
+        /** Exclude from elections */
         post: operations["post-nodes-by-address-drain"];
         delete?: never;
         options?: never;
@@ -513,6 +513,23 @@ export interface paths {
         };
         /** List drains, retirements and paused topics */
         get: operations["get-retirements"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/rights": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the actions on a resource that the visitor may not take */
+        get: operations["get-rights"];
         put?: never;
         post?: never;
         delete?: never;
@@ -872,6 +889,9 @@ export interface components {
             at: number;
             /** @description Empty on success */
             error: string;
+            new: string;
+            /** @description The settings that the action changed, with their former values */
+            old: string;
             target: string;
             user: string;
         };
@@ -1235,6 +1255,10 @@ export interface components {
             retryMax: number;
         };
         Limits: {
+            /** @description Without it, a limit below the bytes that are stored is refused with status 409 */
+            acceptRisks?: boolean;
+            /** Format: int64 */
+            queues?: number;
             /** Format: int64 */
             receiveBytes?: number;
             /** Format: int64 */
@@ -1248,6 +1272,16 @@ export interface components {
              * @description Unchanged if absent, and removed if 0, like the other limits
              */
             sendRate?: number;
+            /**
+             * Format: int64
+             * @description For Topic:NAME, Topic:* or Topic:PREFIX*, like queues
+             */
+            storedBytes?: number;
+            /**
+             * Format: int64
+             * @description Only for Topic:PREFIX*
+             */
+            topics?: number;
         };
         LiteGroup: {
             /** @description A lite topic belongs to the client that subscribed last */
@@ -1839,6 +1873,8 @@ export interface components {
              */
             delayedMillis: number;
             /** Format: int64 */
+            queues?: number;
+            /** Format: int64 */
             receiveBytes?: number;
             /** Format: int64 */
             receiveRate?: number;
@@ -1853,6 +1889,19 @@ export interface components {
             sendBytes?: number;
             /** Format: int64 */
             sendRate?: number;
+            /** Format: int64 */
+            storedBytes?: number;
+            /** Format: int64 */
+            topics?: number;
+            /**
+             * Format: int64
+             * @description In the replica group that has the most, like the next two
+             */
+            usedBytes: number;
+            /** Format: int64 */
+            usedQueues: number;
+            /** Format: int64 */
+            usedTopics: number;
         };
         Replica: {
             /** @description Empty for a broker that is down and not recorded anywhere */
@@ -2002,6 +2051,12 @@ export interface components {
             state: "open" | "drained" | "retiring" | "retired";
             /** @description What has to happen before the retirement and the pauses end */
             waits: components["schemas"]["Wait"][];
+        };
+        Rights: {
+            /** @description Among Pub, Sub, Create, Update and Delete */
+            denied: string[];
+            /** @description The visitor may not read the cluster, so lists have only its own topics and consumer groups */
+            ownShareOnly: boolean;
         };
         Route: {
             address: string;
@@ -2289,7 +2344,7 @@ export interface components {
         TopicSize: {
             /** Format: int64 */
             bytes: number;
-            /** @description A queue has more than 256 messages, so its size comes from a sample */
+            /** @description A broker is still counting its CommitLog, or runs release 0.5, which takes a sample */
             estimated: boolean;
         };
         Trace: {
@@ -3548,7 +3603,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["Done"];
+                    "application/json": components["schemas"]["Warnings"];
                 };
             };
             /** @description Error */
@@ -3609,6 +3664,38 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["PageRetirement"];
+                };
+            };
+            /** @description Error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["ErrorModel"];
+                };
+            };
+        };
+    };
+    "get-rights": {
+        parameters: {
+            query?: {
+                /** @description Topic:NAME, Group:NAME, Cluster, or Topic or Group for one that is to be created */
+                resource?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Rights"];
                 };
             };
             /** @description Error */
@@ -4444,6 +4531,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
+                /** @description A space follows the names . and .., which a URL cannot have */
                 user: string;
             };
             cookie?: never;
@@ -4479,6 +4567,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
+                /** @description A space follows the names . and .., which a URL cannot have */
                 user: string;
             };
             cookie?: never;
@@ -4515,6 +4604,7 @@ export interface operations {
             };
             header?: never;
             path: {
+                /** @description A space follows the names . and .., which a URL cannot have */
                 user: string;
             };
             cookie?: never;
@@ -4546,6 +4636,7 @@ export interface operations {
             query?: never;
             header?: never;
             path: {
+                /** @description A space follows the names . and .., which a URL cannot have */
                 user: string;
             };
             cookie?: never;
@@ -4562,7 +4653,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["Done"];
+                    "application/json": components["schemas"]["Warnings"];
                 };
             };
             /** @description Error */
@@ -4584,6 +4675,7 @@ export interface operations {
             };
             header?: never;
             path: {
+                /** @description A space follows the names . and .., which a URL cannot have */
                 user: string;
             };
             cookie?: never;

@@ -1,6 +1,6 @@
 import type { LucideIcon } from 'lucide-react';
 import { createContext, type ReactNode, useContext, useState } from 'react';
-import { refreshAll, useSession } from '../api/hooks';
+import { refreshAll, useRights, useSession } from '../api/hooks';
 import { type Phrase, t } from '../i18n/translate';
 import { preferences } from '../lib/preferences';
 import { Dialog } from './Dialog';
@@ -21,14 +21,26 @@ interface ActionProps {
   icon?: LucideIcon;
   look?: 'primary' | 'danger';
   disabled?: boolean;
+  /** The right without which the action is not offered. The default is Update on the cluster. */
+  needs?: [action: 'Pub' | 'Sub' | 'Create' | 'Update' | 'Delete', resource: string];
   children: ReactNode;
 }
 
 /** A button that opens a dialog with an ActionForm. Every change goes through one, so none happens with a single click. */
-export function Action({ label, subject, icon: Icon, look, disabled, children }: ActionProps) {
+export function Action({
+  label,
+  subject,
+  icon: Icon,
+  look,
+  disabled,
+  needs = ['Update', 'Cluster'],
+  children,
+}: ActionProps) {
   const [open, setOpen] = useState(false);
   const readOnly = useReadOnly();
   const close = () => setOpen(false);
+  const rights = useRights(needs[1]);
+  if (!rights || rights.denied.includes(needs[0])) return null;
   return (
     <>
       <button

@@ -2,7 +2,8 @@
 export const zh = {
   'A connected consumer may create the group again, without its offsets.':
     '在线的消费者可能重新创建该组，但位点不会恢复。',
-  'A full name, or * for the default of each one.': '填写完整名称；填写 * 则作为每个同类资源的默认值。',
+  'A full name, * for the default of each one, or a topic prefix such as shop-*.':
+    '填写完整名称；填写 * 则作为每个同类资源的默认值；也可填写主题前缀，如 shop-*。',
   'A server is slow to respond. The page updates when it has.': '有服务器响应缓慢，收到响应后页面会自动更新。',
   'A size is missing if a broker is unreachable, or is not a current Quorate broker.':
     '若有 Broker 无法访问或不是较新的 Quorate Broker，则不显示大小。',
@@ -454,8 +455,8 @@ export const zh = {
   'Showing the first {0}. The download is complete.': '仅显示前 {0}，下载可获得完整内容。',
   Since: '开始于',
   Size: '大小',
-  'Size counts one copy of the messages on the brokers’ disks, without the archive.':
-    '大小按 Broker 磁盘上的一份消息计算，不含归档。',
+  'Size counts one copy of the messages on the brokers’ disks, including hidden and waiting ones, without the archive.':
+    '大小按 Broker 磁盘上的一份消息计算，包含已隐藏和待投递的消息，不含归档。',
   'Skip to content': '跳到正文',
   Source: '来源',
   'Source address': '来源地址',
@@ -611,5 +612,15 @@ export const zh = {
   'Shared subscriptions': '共享订阅',
   'No lite topic has a backlog': '没有轻量主题存在堆积',
   'Oldest unconsumed': '最早未消费',
-  '≈ marks an estimate from up to 256 messages per queue.': '≈ 表示估算值，每个队列最多抽样 256 条消息。',
+  '≈ marks a size that a broker is still counting.': '≈ 表示 Broker 仍在统计该大小。',
+  'Storage limit': '存储上限',
+  'Stored bytes': '存储字节数',
+  '{0} of {1}': '{0} / {1}',
+  '{0} of {1} topics': '{0} / {1} 个主题',
+  '{0} of {1} queues': '{0} / {1} 个队列',
+  'Apply a limit below the stored bytes, which stops sends': '即使上限低于已存储的字节数也应用（将停止发送）',
+  'Old values': '原值',
+  'New values': '新值',
+  'This lists only the actions in this console since it started. The servers log every change, also those made by commands.':
+    '此处仅列出本控制台启动以来的操作。服务器日志记录所有变更，包括通过命令进行的变更。',
 };

@@ -1,5 +1,5 @@
 import { change, type Schemas } from '../api/client';
-import { useApi } from '../api/hooks';
+import { useApi, useSeesCluster } from '../api/hooks';
 import { Action, ActionForm } from '../components/Action';
 import { MessageLink, RelativeTime, TopicLink } from '../components/Cells';
 import { Tabs } from '../components/Choices';
@@ -12,12 +12,13 @@ import { usePaging } from '../lib/location';
 import { MESSAGE_COLUMNS } from './messages/MessageTable';
 
 export function DelayedPage() {
+  const seesCluster = useSeesCluster();
   return (
     <Page title={t('Timers & transactions')} description="Messages that are stored, but not yet visible to consumers.">
       <Tabs
         panels={{
           timers: ['Timers', <Timers />],
-          levels: ['Delay levels', <Levels />],
+          ...(seesCluster && { levels: ['Delay levels', <Levels />] }),
           transactions: ['Open transactions', <Transactions />],
         }}
       />
@@ -56,7 +57,7 @@ function Timers() {
 
 function Recall({ timer: { id, topic, due, recallHandle } }: { timer: Schemas['Timer'] }) {
   return (
-    <Action label="Recall" subject={id} look="danger" disabled={!recallHandle}>
+    <Action label="Recall" needs={['Pub', `Topic:${topic}`]} subject={id} look="danger" disabled={!recallHandle}>
       <ActionForm confirm="Recall" destructive run={() => change('post', '/timers/recall', {}, { recallHandle })}>
         <p>{t('Topic {0} will not receive this message at {1}. This cannot be undone.', topic, format.time(due))}</p>
       </ActionForm>

@@ -1,5 +1,5 @@
 import type { Schemas } from '../api/client';
-import { useApi } from '../api/hooks';
+import { useApi, useSeesCluster } from '../api/hooks';
 import { Card, Empty, Facts } from '../components/Card';
 import { GroupLink, queueName } from '../components/Cells';
 import { Chart } from '../components/Chart';
@@ -21,36 +21,39 @@ type Props = { overview: Schemas['Overview'] };
 
 export function OverviewPage() {
   const query = useApi('/overview', {});
+  const seesCluster = useSeesCluster();
   return (
     <Page title={t('Overview')} description="Health, traffic and backlog over the last 15 minutes.">
-      {query.data && !query.error && <Alarms overview={query.data} />}
+      {seesCluster && query.data && !query.error && <Alarms overview={query.data} />}
       <Loaded query={query}>
         {(o) => (
           <>
             <Facts
               headline
               items={[
-                ['Messages in', format.rate(o.rateIn)],
+                ['Messages in', seesCluster ? format.rate(o.rateIn) : '–'],
                 ['Messages out', format.rate(o.rateOut)],
                 ['Backlog', format.count(o.backlog)],
                 ['Topics', format.count(o.topics)],
                 ['Consumer groups', format.count(o.groups)],
               ]}
             />
-            <TierFailures />
-            <Retirements />
+            {seesCluster && <TierFailures />}
+            {seesCluster && <Retirements />}
             {o.topics === 0 && o.notices.length === 0 ? (
               <FirstSteps overview={o} />
             ) : (
               <div className="columns">
-                <Chart
-                  title="Throughput"
-                  unit="rate"
-                  lines={[
-                    { name: t('In'), points: o.inHistory },
-                    { name: t('Out'), points: o.outHistory },
-                  ]}
-                />
+                {seesCluster && (
+                  <Chart
+                    title="Throughput"
+                    unit="rate"
+                    lines={[
+                      { name: t('In'), points: o.inHistory },
+                      { name: t('Out'), points: o.outHistory },
+                    ]}
+                  />
+                )}
                 <Chart title="Backlog" unit="count" lines={[{ name: t('Messages'), points: o.lagHistory }]} />
               </div>
             )}
@@ -59,9 +62,11 @@ export function OverviewPage() {
                 <GroupLagTable groups={o.lagging} />
               </Card>
             )}
-            <Card title="Nodes">
-              <Table label="Nodes" rows={o.nodes} columns={NODE_COLUMNS} />
-            </Card>
+            {seesCluster && (
+              <Card title="Nodes">
+                <Table label="Nodes" rows={o.nodes} columns={NODE_COLUMNS} />
+              </Card>
+            )}
           </>
         )}
       </Loaded>
@@ -71,7 +76,10 @@ export function OverviewPage() {
 
 function Alarms({ overview: { alarms, notices, nodes, stuck, staleMillis } }: Props) {
   const down = nodes.filter((n) => n.state === 'down');
-  if (alarms.length + notices.length + stuck.length === 0 && nodes.every((n) => n.state === 'up'))
+  if (
+    alarms.length + notices.length + stuck.length === 0 &&
+    nodes.every((n) => n.state === 'up' || n.state === 'unknown')
+  )
     return !staleMillis && <Banner tone="good" title={t('All nodes are healthy')} />;
   return (
     <>

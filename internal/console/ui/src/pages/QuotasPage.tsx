@@ -3,7 +3,7 @@ import { useState } from 'react';
 import { change, type Schemas } from '../api/client';
 import { useApi } from '../api/hooks';
 import { Action, ActionForm } from '../components/Action';
-import { type Fields, Input, Select } from '../components/Form';
+import { Checkbox, type Fields, Input, Select } from '../components/Form';
 import { Page } from '../components/Page';
 import { PAGED, PagedList } from '../components/PagedList';
 import { Badge } from '../components/Status';
@@ -32,6 +32,7 @@ export function QuotasPage() {
           ['Resource', (q) => q.resource, 'wide'],
           ['Send limit', (q) => limit(q.sendRate, q.sendBytes)],
           ['Receive limit', (q) => limit(q.receiveRate, q.receiveBytes)],
+          ['Storage limit', storage],
           ['Time delayed', (q) => `${format.count(q.delayedMillis / 1000)} s`, 'number'],
           ['Refusals', (q) => (q.refused > 0 ? <Badge tone="warn">{format.count(q.refused)}</Badge> : 0), 'number'],
           ['Stored on', (q) => q.brokers.join(', '), 'wide'],
@@ -54,26 +55,43 @@ function limit(messages?: number, bytes?: number): string {
   return [messages && format.rate(messages), bytes && `${format.bytes(bytes)}/s`].filter(Boolean).join(', ') || '–';
 }
 
-function save(resource: string, field: Fields) {
+function storage(q: Quota): string {
+  const parts = [
+    q.storedBytes && t('{0} of {1}', format.bytes(q.usedBytes), format.bytes(q.storedBytes)),
+    q.topics && t('{0} of {1} topics', format.count(q.usedTopics), format.count(q.topics)),
+    q.queues && t('{0} of {1} queues', format.count(q.usedQueues), format.count(q.queues)),
+  ];
+  return parts.filter(Boolean).join(', ') || '–';
+}
+
+async function save(resource: string, field: Fields) {
   const value = (name: string) => Number(field(name));
-  return change(
+  const { warnings } = await change(
     'put',
     '/quotas',
     {},
     {
       resource,
+      acceptRisks: !!field('acceptRisks'),
       ...field.edited({
         sendRate: value('sendRate'),
         sendBytes: value('sendBytes'),
         receiveRate: value('receiveRate'),
         receiveBytes: value('receiveBytes'),
+        storedBytes: value('storedBytes'),
+        topics: value('topics'),
+        queues: value('queues'),
       }),
     },
   );
+  return warnings.join(' ') || {};
 }
 
-function Limits({ sends, quota }: { sends: boolean; quota?: Quota }) {
-  const input = (label: Phrase, name: 'sendRate' | 'sendBytes' | 'receiveRate' | 'receiveBytes') => (
+function Limits({ kind, quota }: { kind: string; quota?: Quota }) {
+  const input = (
+    label: Phrase,
+    name: 'sendRate' | 'sendBytes' | 'receiveRate' | 'receiveBytes' | 'storedBytes' | 'topics' | 'queues',
+  ) => (
     <Input
       label={label}
       name={name}
@@ -85,7 +103,7 @@ function Limits({ sends, quota }: { sends: boolean; quota?: Quota }) {
   );
   return (
     <>
-      {sends && (
+      {kind !== 'Group' && (
         <div className="fields">
           {input('Messages sent per second', 'sendRate')}
           {input('Bytes sent per second', 'sendBytes')}
@@ -95,6 +113,16 @@ function Limits({ sends, quota }: { sends: boolean; quota?: Quota }) {
         {input('Messages received per second', 'receiveRate')}
         {input('Bytes received per second', 'receiveBytes')}
       </div>
+      {kind === 'Topic' && (
+        <>
+          <div className="fields">
+            {input('Stored bytes', 'storedBytes')}
+            {input('Topics', 'topics')}
+            {input('Queues', 'queues')}
+          </div>
+          <Checkbox name="acceptRisks">{t('Apply a limit below the stored bytes, which stops sends')}</Checkbox>
+        </>
+      )}
       <p className="muted">{t('This changes the limits that you edit, on every replica group.')}</p>
     </>
   );
@@ -115,11 +143,11 @@ function CreateQuota() {
         <Input
           label="Name"
           name="name"
-          hint="A full name, or * for the default of each one."
+          hint="A full name, * for the default of each one, or a topic prefix such as shop-*."
           maxLength={255}
           required
         />
-        <Limits sends={kind !== 'Group'} />
+        <Limits kind={kind} />
       </ActionForm>
     </Action>
   );
@@ -129,7 +157,7 @@ function EditQuota({ quota }: { quota: Quota }) {
   return (
     <Action label="Edit" subject={quota.resource}>
       <ActionForm confirm="Save" run={(field) => save(quota.resource, field)}>
-        <Limits sends={!quota.resource.startsWith('Group:')} quota={quota} />
+        <Limits kind={quota.resource.split(':')[0] ?? ''} quota={quota} />
       </ActionForm>
     </Action>
   );

@@ -16,6 +16,7 @@ import {
   UsersIcon,
 } from 'lucide-react';
 import { Link, useLocation } from 'wouter';
+import { useSeesCluster } from '../api/hooks';
 import { type Phrase, t } from '../i18n/translate';
 import { withQuery } from '../lib/links';
 
@@ -50,7 +51,11 @@ const SECTIONS: { title?: Phrase; pages: [path: string, label: Phrase, icon: Luc
   },
 ];
 
+/** These have nothing that belongs to a team. */
+const CLUSTER_PAGES = ['/nodes', '/ha', '/access'];
+
 export function Navigation({ onNavigate }: { onNavigate: () => void }) {
+  const seesCluster = useSeesCluster();
   const [path] = useLocation();
   const current = '/' + path.split('/')[1];
   return (
@@ -58,12 +63,19 @@ export function Navigation({ onNavigate }: { onNavigate: () => void }) {
       {SECTIONS.map(({ title, pages }, index) => (
         <div key={index}>
           {title && <p>{t(title)}</p>}
-          {pages.map(([to, label, Icon]) => (
-            <Link key={to} href={withQuery(to)} aria-current={to === current ? 'page' : undefined} onClick={onNavigate}>
-              <Icon />
-              {t(label)}
-            </Link>
-          ))}
+          {pages
+            .filter(([to]) => seesCluster || !CLUSTER_PAGES.includes(to))
+            .map(([to, label, Icon]) => (
+              <Link
+                key={to}
+                href={withQuery(to)}
+                aria-current={to === current ? 'page' : undefined}
+                onClick={onNavigate}
+              >
+                <Icon />
+                {t(label)}
+              </Link>
+            ))}
         </div>
       ))}
     </nav>

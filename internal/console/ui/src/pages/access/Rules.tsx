@@ -41,8 +41,8 @@ export function Rules() {
 
 function AddRule() {
   const split = (text: string) => text.split(/[\s,;]+/).filter(Boolean);
-  const save = (field: Fields) =>
-    change(
+  const save = async (field: Fields) => {
+    const { warnings } = await change(
       'put',
       '/users/{user}/rules',
       { user: field('user').trim() },
@@ -53,6 +53,8 @@ function AddRule() {
         decision: field('decision') === 'Allow' ? 'Allow' : 'Deny',
       },
     );
+    return warnings.join(' ') || {};
+  };
   return (
     <Action label="Add rule" icon={PlusIcon} look="primary">
       <ActionForm confirm="Save" run={save}>

@@ -95,6 +95,7 @@ function Selection({ group, rows, resent }: { group: string; rows: Message[]; re
         </Checkbox>
         <Action
           label="Resend"
+          needs={['Sub', `Group:${group}`]}
           subject={t('{0} selected', selected.length)}
           icon={SendIcon}
           look="primary"

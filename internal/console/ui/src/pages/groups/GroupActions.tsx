@@ -56,7 +56,7 @@ export function CreateGroup() {
     return [t('Created group {0}.', name), ...warnings].join(' ');
   };
   return (
-    <Action label="Create group" icon={PlusIcon} look="primary">
+    <Action label="Create group" needs={['Create', 'Group']} icon={PlusIcon} look="primary">
       <ActionForm confirm="Create" run={create}>
         <Input label="Name" name="name" hint="Letters, digits, hyphens and underscores." maxLength={255} required />
         <Input
@@ -74,7 +74,7 @@ export function CreateGroup() {
 export function EditGroup({ detail: { name, settings, settingsDiffer } }: { detail: Schemas['GroupDetail'] }) {
   const save = (field: Fields) => change('put', '/groups/{group}', { group: name }, field.edited(settingsOf(field)));
   return (
-    <Action label="Edit" subject={name} icon={PencilIcon} disabled={!settings}>
+    <Action label="Edit" needs={['Create', `Group:${name}`]} subject={name} icon={PencilIcon} disabled={!settings}>
       <ActionForm confirm="Save" run={save}>
         {settingsDiffer && (
           <Banner tone="warn" title={t('The settings differ between replica groups')}>
@@ -89,7 +89,13 @@ export function EditGroup({ detail: { name, settings, settingsDiffer } }: { deta
 
 export function DeleteGroup({ detail }: { detail: Schemas['GroupDetail'] }) {
   return (
-    <Action label="Delete" subject={detail.name} icon={Trash2Icon} look="danger">
+    <Action
+      label="Delete"
+      needs={['Delete', `Group:${detail.name}`]}
+      subject={detail.name}
+      icon={Trash2Icon}
+      look="danger"
+    >
       <DeleteForm detail={detail} />
     </Action>
   );

@@ -21,7 +21,13 @@ export function ResetOffsets({ detail }: { detail: Schemas['GroupDetail'] }) {
     (a, b) => isRetry(a) - isRetry(b) || a.localeCompare(b),
   );
   return (
-    <Action label="Reset offsets" subject={detail.name} icon={RotateCcwIcon} disabled={topics.length === 0}>
+    <Action
+      label="Reset offsets"
+      needs={['Update', `Group:${detail.name}`]}
+      subject={detail.name}
+      icon={RotateCcwIcon}
+      disabled={topics.length === 0}
+    >
       <ResetForm detail={detail} topics={topics} />
     </Action>
   );

@@ -34,7 +34,7 @@ export function MessageView(at: MessageRef) {
         <LinkIcon />
         {t('Permalink')}
       </Link>
-      <Resend at={at} />
+      {query.data && <Resend at={at} topic={query.data.topic} />}
     </>
   );
   return (
@@ -75,11 +75,11 @@ export function MessageView(at: MessageRef) {
   );
 }
 
-function Resend({ at }: { at: MessageRef }) {
+function Resend({ at, topic }: { at: MessageRef; topic: string }) {
   const resend = async () =>
     t('Sent message {0}.', (await change('post', '/messages/{broker}/{logOffset}/resend', at)).id);
   return (
-    <Action label="Resend" icon={SendIcon}>
+    <Action label="Resend" needs={['Pub', `Topic:${topic}`]} icon={SendIcon}>
       <ActionForm confirm="Resend" run={resend}>
         <p>{t('This sends a copy with a new id to the same queue. Every subscribed group receives it.')}</p>
       </ActionForm>

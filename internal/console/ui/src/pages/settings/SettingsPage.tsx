@@ -1,4 +1,4 @@
-import { useApi, useSession } from '../../api/hooks';
+import { useApi, useSeesCluster, useSession } from '../../api/hooks';
 import { useReadOnly } from '../../components/Action';
 import { Card, Facts } from '../../components/Card';
 import { ContextSelect } from '../../components/ContextSelect';
@@ -16,12 +16,13 @@ const LOGINS = { none: 'None (loopback only)', cluster: 'Cluster users', file: '
 
 export function SettingsPage() {
   const session = useSession();
+  const seesCluster = useSeesCluster();
   return (
     <Page
       title={t('Settings')}
       description="Cluster settings outrank each broker’s file. Preferences are stored in this browser."
     >
-      <ClusterSettings />
+      {seesCluster && <ClusterSettings />}
       <div className="columns">
         <Preferences />
         <Card title="Console">
@@ -72,28 +73,37 @@ function Preferences() {
 function AuditLog() {
   const query = useApi('/audit', usePaging(), PAGED);
   return (
-    <PagedList
-      title="Audit log"
-      label="Audit log"
-      query={query}
-      empty="No changes since the console started"
-      columns={[
-        ['Time', (e) => format.time(e.at)],
-        ['User', (e) => e.user],
-        ['Address', (e) => e.address],
-        ['Action', (e) => e.action],
-        ['Resource', (e) => e.target && <code>{e.target}</code>, 'wide'],
-        [
-          'Result',
-          (e) => (
-            <>
-              <StateBadge state={e.error ? ['Failed', 'bad'] : ['Succeeded', 'good']} />
-              <small>{e.error}</small>
-            </>
-          ),
-          'wide',
-        ],
-      ]}
-    />
+    <>
+      <PagedList
+        title="Audit log"
+        label="Audit log"
+        query={query}
+        empty="No changes since the console started"
+        columns={[
+          ['Time', (e) => format.time(e.at)],
+          ['User', (e) => e.user],
+          ['Address', (e) => e.address],
+          ['Action', (e) => e.action],
+          ['Resource', (e) => e.target && <code>{e.target}</code>, 'wide'],
+          ['Old values', (e) => e.old && <code>{e.old}</code>, 'wide'],
+          ['New values', (e) => e.new && <code>{e.new}</code>, 'wide'],
+          [
+            'Result',
+            (e) => (
+              <>
+                <StateBadge state={e.error ? ['Failed', 'bad'] : ['Succeeded', 'good']} />
+                <small>{e.error}</small>
+              </>
+            ),
+            'wide',
+          ],
+        ]}
+      />
+      <small className="muted">
+        {t(
+          'This lists only the actions in this console since it started. The servers log every change, also those made by commands.',
+        )}
+      </small>
+    </>
   );
 }

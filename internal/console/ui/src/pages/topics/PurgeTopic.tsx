@@ -10,7 +10,7 @@ import { t } from '../../i18n/translate';
 
 export function PurgeTopic({ topic }: { topic: string }) {
   return (
-    <Action label="Purge" subject={topic} icon={EraserIcon} look="danger">
+    <Action label="Purge" needs={['Delete', `Topic:${topic}`]} subject={topic} icon={EraserIcon} look="danger">
       <PurgeForm topic={topic} />
     </Action>
   );

@@ -24,7 +24,7 @@ export function SendMessage({ topic, type }: { topic: string; type?: string }) {
     return t('Sent message {0}.', sent.id);
   };
   return (
-    <Action label="Send message" subject={topic} icon={SendIcon} look="primary">
+    <Action label="Send message" needs={['Pub', `Topic:${topic}`]} subject={topic} icon={SendIcon} look="primary">
       <ActionForm confirm="Send" run={send}>
         <Field label="Body">
           <textarea name="body" rows={5} required spellCheck={false} />

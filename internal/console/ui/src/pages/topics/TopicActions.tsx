@@ -64,7 +64,7 @@ function useWarnings() {
 
 export function CreateTopic() {
   return (
-    <Action label="Create topic" icon={PlusIcon} look="primary">
+    <Action label="Create topic" needs={['Create', 'Topic']} icon={PlusIcon} look="primary">
       <CreateForm />
     </Action>
   );
@@ -107,7 +107,7 @@ type EditProps = { topic: string; route: Schemas['Route'] };
 
 export function EditTopic({ topic, route }: EditProps) {
   return (
-    <Action label="Edit" subject={`${topic} (${route.broker})`}>
+    <Action label="Edit" subject={`${topic} (${route.broker})`} needs={['Create', `Topic:${topic}`]}>
       <EditForm topic={topic} route={route} />
     </Action>
   );
@@ -120,7 +120,7 @@ export function EditTopicEverywhere({ topic, routes }: { topic: string; routes: 
     [r.readQueues, r.writeQueues, r.readable, r.writable, r.retentionHours, r.maxAge].join();
   return (
     first && (
-      <Action label="Edit on all replica groups" subject={topic}>
+      <Action label="Edit on all replica groups" needs={['Create', `Topic:${topic}`]} subject={topic}>
         <EditForm topic={topic} route={first} everywhere>
           {routes.some((r) => settings(r) !== settings(first)) && (
             <Banner tone="warn" title={t('The replica groups have different settings')}>
@@ -175,7 +175,7 @@ function EditForm({ topic, route, everywhere, children }: EditProps & { everywhe
 
 export function DeleteTopic({ topic }: { topic: string }) {
   return (
-    <Action label="Delete" subject={topic} icon={Trash2Icon} look="danger">
+    <Action label="Delete" needs={['Delete', `Topic:${topic}`]} subject={topic} icon={Trash2Icon} look="danger">
       <DeleteForm topic={topic} />
     </Action>
   );

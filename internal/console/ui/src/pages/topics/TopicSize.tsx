@@ -12,8 +12,10 @@ export function SizeNote({ sizes }: { sizes: Size[] }) {
   return (
     sizes.length > 0 && (
       <small className="muted">
-        {t('Size counts one copy of the messages on the brokers’ disks, without the archive.')}{' '}
-        {sizes.some((size) => size?.estimated) && t('≈ marks an estimate from up to 256 messages per queue.')}{' '}
+        {t(
+          'Size counts one copy of the messages on the brokers’ disks, including hidden and waiting ones, without the archive.',
+        )}{' '}
+        {sizes.some((size) => size?.estimated) && t('≈ marks a size that a broker is still counting.')}{' '}
         {sizes.includes(undefined) &&
           t('A size is missing if a broker is unreachable, or is not a current Quorate broker.')}
       </small>
