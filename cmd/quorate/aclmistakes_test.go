@@ -32,7 +32,8 @@ func TestCommandsOnAFullySecuredBroker(t *testing.T) {
 		s.OK("topic create " + topic)
 		s.Await(cli.ExitOK, "topic ls", topic)
 	}
-	require.Contains(t, s.Failure("topic delete retired --yes")["error"], "nothing was changed")
+	s.OK("acl user create app --password canary-app")
+	require.Contains(t, s.Failure("topic delete retired --yes --credentials " + credentialsFile(t, "app", "canary-app"))["error"], "nothing was changed")
 	require.Len(t, s.Rows("topic show retired"), 1, "the broker keeps the topic")
 
 	t.Setenv("QUORATE_CREDENTIALS_FILE", "")

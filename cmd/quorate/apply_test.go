@@ -258,7 +258,7 @@ func TestApplyChangesPasswordsButNotItsOwnUser(t *testing.T) {
 	write("app.txt", applyPassword+"1")
 	as("root", "root-secret", cli.ExitOK, "cluster", "apply", file)
 	as("app", applyPassword+"1", cli.ExitOK, "msg", "send", "T", "first")
-	require.Contains(t, as("app", applyPassword+"1", cli.ExitFailed, "cluster", "apply", file), "cannot read the topics")
+	require.Contains(t, as("app", applyPassword+"1", cli.ExitFailed, "cluster", "apply", file), "cannot read the users")
 	require.Contains(t, as("root", "root-secret", cli.ExitOK, "cluster", "export"), "name: app")
 
 	write("app.txt", applyPassword+"2")

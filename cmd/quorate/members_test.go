@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/clitest"
 )
 
-func TestDeletionChecksRightsFirst(t *testing.T) {
+func TestCommandsCheckForTheClusterKeyFirst(t *testing.T) {
 	t.Parallel()
 	key := clitest.TextFile(t, "cluster.key", clusterauth.NewKey())
 	secured := map[string]string{"clusterKeyFile": key}
@@ -28,12 +28,11 @@ func TestDeletionChecksRightsFirst(t *testing.T) {
 	c := newSession(t, n)
 	c.Await(cli.ExitOK, "msg send orders kept")
 	c.Await(cli.ExitOK, "topic show orders") // its route follows the acknowledgement
-	require.Contains(t, c.Failure("topic delete orders --yes")["error"], "nothing was changed")
-	require.Contains(t, c.OK("admin printMsg -t orders"), "kept")
 	c.Await(cli.ExitFailed, "cluster health", "it has one broker", "access denied")
 	require.Contains(t, c.Failure("cluster forget g --yes")["error"], "cluster key")
 	require.Contains(t, c.Failure("cluster replace a b")["error"], "nothing was changed")
-	c.OK("topic delete orders --yes --cluster-key-file", key)
+	c.OK("topic delete orders --yes") // the master removes the route
+	require.Equal(t, "not-found", c.Failure("topic route orders")["kind"])
 	require.Contains(t, c.OK("cluster forget g --id 7 --yes --cluster-key-file", key), "nothing to forget")
 	require.Contains(t, c.Failure("cluster kv delete n k --dry-run")["error"], "nothing was changed")
 	require.Contains(t, c.Failure("cluster forget g --id 1 --dry-run --cluster-key-file " + key)["error"], "as running")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"log/slog"
 	"maps"
 	"strings"
 	"testing"
@@ -19,21 +20,23 @@ type teams struct {
 	clitest.Session
 
 	root, shop, bank string
+	log              *clitest.LockedBuffer
 }
 
 func startTeams(t *testing.T) teams {
 	t.Helper()
 	key := clitest.TextFile(t, "cluster.key", strings.Repeat("0123456789abcdef", 4))
-	cfg := embed.Config{NameServers: []embed.NameServer{{Settings: map[string]string{"clusterKeyFile": key, "restrictTopicLists": "true"}}}}
+	log := new(clitest.LockedBuffer)
+	cfg := embed.Config{Logger: slog.New(slog.NewTextHandler(log, nil)), NameServers: []embed.NameServer{{Settings: map[string]string{"clusterKeyFile": key, "restrictTopicLists": "true"}}}}
 	for _, name := range []string{"a", "b"} {
 		cfg.Brokers = append(cfg.Brokers, embed.Broker{Name: name, Memory: true, Settings: map[string]string{
 			"clusterKeyFile": key, "authenticationEnabled": "true", "authorizationEnabled": "true", "autoCreateTopicNeedsPermission": "true",
-			"recallMessageEnable":    "true",
+			"recallMessageEnable": "true", "enableLmq": "true", "enableMultiDispatch": "true",
 			"initAuthenticationUser": `{"username":"root","password":"canary-root"}`,
 		}})
 	}
 	as := func(user string) string { return " --credentials " + credentialsFile(t, user, "canary-"+user) }
-	c := teams{newSession(t, (&pair{t: t}).run(cfg)), as("root") + " --cluster-key-file " + key, as("shop"), as("bank")}
+	c := teams{newSession(t, (&pair{t: t}).run(cfg)), as("root") + " --cluster-key-file " + key, as("shop"), as("bank"), log}
 	for _, team := range []string{"shop", "bank"} {
 		c.OK("cluster apply " + clitest.TextFile(t, "team.yaml", fmt.Sprintf(`
 users:
@@ -101,6 +104,7 @@ func TestTeamRunsEveryApplicationCommandAndSeesNoOtherTeam(t *testing.T) {
 		{"group delete shop-billing --yes", ""},
 		{"topic delete shop-orders --yes", ""},
 		{"topic ls --all --wide", "deleted"},
+		{"topic create shop-lite --type lite --queues 1", ""},
 	} {
 		code, stdout, stderr := c.Run(step[0] + c.shop)
 		assert.Equal(t, cli.ExitOK, code, "%s: %s", step[0], stderr)
@@ -108,6 +112,7 @@ func TestTeamRunsEveryApplicationCommandAndSeesNoOtherTeam(t *testing.T) {
 		assert.NotRegexp(t, "bank|no permission|denied", stdout+stderr, step[0])
 		ran[strings.Join(strings.Fields(step[0])[:2], " ")] = true
 	}
+	require.NotRegexp(t, `access denied.*user=User:`, c.log.String(), "successful commands look like an attack")
 	require.Equal(t, "not-found", c.Failure("topic route shop-orders" + c.shop)["kind"], "the brokers have removed the route")
 	require.Equal(t, "not-found", c.Failure("group members shop-copy" + c.shop)["kind"])
 	require.Equal(t, "not-found", c.Failure("msg trace k1 --trace-topic shop-trace" + c.shop)["kind"])
@@ -173,8 +178,16 @@ func TestQuotaLimitsTheTopicsQueuesAndBytesOfAPrefix(t *testing.T) {
 	c.OK("msg send shop-1 " + body + c.shop)
 	require.Regexp(t, `Topic:bank-\* +a .* 1.\d KiB/1 KiB +1/4 +8/20`, c.OK("quota ls"+c.bank))
 
+	require.Contains(t, c.OK("cluster health"+c.root), "have used 90 % or more: Topic:bank-*")
 	c.OK("quota set Topic:bank-* --stored-bytes 1000GB" + c.root)
 	c.OK("msg send bank-1 more" + c.bank)
-	_, health, _ := c.Run("cluster health" + c.root)
-	require.Contains(t, health, "the quotas allow 1000 GiB")
+	require.Contains(t, c.OK("cluster health"+c.root), "the quotas allow 1000 GiB")
+}
+
+func TestNameServerLogsWhoChangedAClusterSetting(t *testing.T) {
+	t.Parallel()
+	c := startTeams(t)
+	c.OK("cluster config set fileReservedTime=100" + c.root)
+	c.OK("cluster config set fileReservedTime=1 --yes" + c.root)
+	require.Regexp(t, `user="User:root with the cluster key".* resource=Cluster:DefaultCluster old="fileReservedTime=100" new="fileReservedTime=1"`, c.log.String())
 }

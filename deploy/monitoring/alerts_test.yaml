@@ -81,6 +81,18 @@ tests:
           - { labels: '{alertname="QuorateProxyCutOff",instance="cut"}', value: 1 }
           - { labels: '{alertname="QuorateSheddingLoad",instance="flooded"}', value: 1 }
 
+  - name: a quota is reported once for each replica group
+    interval: 1m
+    input_series:
+      - { series: 'rmq_quota_limit{node_id="a",instance="master",quota="q",kind="stored_bytes"}', values: 100x21 }
+      - { series: 'rmq_quota_used{node_id="a",instance="master",quota="q",kind="stored_bytes"}', values: 89x10 90x10 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 10m, exp_samples: [] }
+      - expr: count by (alertname, node_id) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="QuorateQuotaNearlyFull",node_id="a"}', value: 1 }
+
   - name: unread messages are reported once for each replica group
     interval: 1m
     input_series:

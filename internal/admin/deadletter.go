@@ -165,7 +165,7 @@ func (c *Client) pullDeadLetters(ctx context.Context, q DeadLetterQueue, offset 
 		return nil, 0, requestError(err, req, q.Addr)
 	}
 	status := &protocol.Error{Code: protocol.ResponseCode(response.Code), Remark: string(response.Remark)}
-	if status.Code == protocol.NoPermission { // older RocketMQ versions create dead-letter topics write-only
+	if status.Code == protocol.NoPermission && response.Ext.Get(protocol.FieldDenied) == "" { // older RocketMQ versions create dead-letter topics write-only
 		return nil, 0, fmt.Errorf("%w; allow reading with: quorate topic perm %s rw", requestError(status, req, q.Addr), req.Topic)
 	}
 	if !Is(status, protocol.Success, protocol.PullNotFound, protocol.PullRetryImmediately, protocol.PullOffsetMoved) {

@@ -155,7 +155,6 @@ func (t *Topology) Warnings() (all []Problem) {
 			all = append(all, m.diskWarnings(where)...)
 			all = append(all, m.deletionWarnings(where)...)
 			all = append(all, m.retentionWarnings(where)...)
-			all = append(all, m.quotaWarnings(where)...)
 			if m.HA != nil && m.HA.Drained {
 				all = append(all, Problem{where, "the broker is drained, so it is elected only if no other member can be", "quorate cluster switchover --resume " + m.Addr, false})
 			}

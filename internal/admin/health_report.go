@@ -28,7 +28,7 @@ func (c *Client) CheckHealth(ctx context.Context) (HealthReport, error) {
 	var groups []GroupSummary
 	for _, g := range inv.Groups {
 		groups = append(groups, g.summary())
-		notices = append(notices, slices.Concat(g.conditions(severityNotice), g.spareNotices())...)
+		notices = append(notices, slices.Concat(g.conditions(severityNotice), g.spareNotices(), g.QuotaNotices())...)
 	}
 	return HealthReport{
 		Problems: slices.Concat(operations.Problems, c.problems(ctx, inv), tier.Problems, settings.Problems), // an interrupted command may cause the others

@@ -24,7 +24,7 @@ type Hidden struct {
 // Readers says who has yet to read the messages.
 func (h *Hidden) Readers() string {
 	switch {
-	case h.Denied:
+	case h.Denied && len(h.Unread) == 0:
 		return "this user may not count the unread ones"
 	case !h.HasGroups:
 		return "no consumer group has read them"
@@ -34,6 +34,9 @@ func (h *Hidden) Readers() string {
 	var parts []string
 	for _, group := range slices.Sorted(maps.Keys(h.Unread)) {
 		parts = append(parts, fmt.Sprintf("%d by group %s", h.Unread[group], group))
+	}
+	if h.Denied {
+		parts = append(parts, "perhaps more by groups that this user may not see")
 	}
 	return "unread: " + strings.Join(parts, ", ")
 }
@@ -88,7 +91,10 @@ func (c *Client) countUnread(ctx context.Context, addr, topic string, queues map
 		total.HasGroups = true
 		for q, o := range queues {
 			committed, err := c.committedOffset(ctx, addr, group, q)
-			if err != nil {
+			if Is(err, protocol.NoPermission) { // another team's group
+				total.Denied = true
+				break
+			} else if err != nil {
 				return err
 			}
 			if lag := o.MaxOffset - max(committed, o.MinOffset); lag > 0 {

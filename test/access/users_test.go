@@ -30,7 +30,8 @@ func TestManagingUsersAndRules(t *testing.T) {
 		root.gets(protocol.InvalidParameter, &protocol.UpdateACLRequest{Subject: "User:u"}, policy("Deny All Topic:a*", rule))
 	}
 	require.Empty(t, root.must(&protocol.GetUserRequest{Username: "unknown"}, nil).Body)
-	require.Equal(t, protocol.Identity{Authentication: true, Authorization: true, Username: "u"}, read[protocol.Identity](u, &protocol.WhoAmIRequest{}))
+	require.Equal(t, protocol.Identity{Authentication: true, Authorization: true, Username: "u", OwnShareOnly: true, CannotCreate: []string{"Topic", "Group"}},
+		read[protocol.Identity](u, &protocol.WhoAmIRequest{}))
 
 	check := &protocol.CheckAccessRequest{Username: "u", Action: "Pub", Resource: "Topic:abc"}
 	decision := read[protocol.AccessDecision](u, check)
@@ -38,7 +39,7 @@ func TestManagingUsersAndRules(t *testing.T) {
 	require.Equal(t, &protocol.PolicyEntryInfo{Resource: "Topic:a*", Actions: []string{"Pub"}, Decision: "Allow"}, decision.Rule)
 	operator.must(&protocol.UpdateACLRequest{Subject: "User:u"}, policy("Allow Sub Topic:a*"))
 	require.Equal(t, protocol.AccessDecision{Reason: "no rule matches", SourceIP: "127.0.0.1"}, read[protocol.AccessDecision](operator, check))
-	require.Len(t, r.logged("component=audit", "User:operator", "AUTH_UPDATE_ACL", "Allow Sub on Topic:a*", "result=SUCCESS"), 1)
+	require.Len(t, r.logged("component=audit", "User:operator", "AUTH_UPDATE_ACL", `new="Custom rule Topic:a*=Allow [Sub]"`, "result=SUCCESS"), 1)
 	require.Len(t, read[[]protocol.ACLInfo](root, &protocol.ListACLsRequest{ResourceFilter: "Group:"}), 1)
 	root.must(&protocol.DeleteACLRequest{Subject: "User:u", Resource: "Topic:a*"}, nil)
 	require.Len(t, read[protocol.ACLInfo](root, &protocol.GetACLRequest{Subject: "User:u"}).Policies[0].Entries, 1)

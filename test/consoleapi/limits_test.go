@@ -24,7 +24,7 @@ func TestQuotasAreSetCountedAndDeleted(t *testing.T) {
 	for v.do("POST /topics/orders/messages", object{"body": "x"}).status == http.StatusOK {
 		require.NoError(t, t.Context().Err())
 	}
-	v.await("GET /quotas", `"resource":"Topic:orders","sendRate":1,.*"brokers":\["a","b"\].*"refused":1\}`)
+	v.await("GET /quotas", `"resource":"Topic:orders","sendRate":1,.*"brokers":\["a","b"\].*"refused":1,`)
 	v.ok("DELETE /quotas?resource=Topic:orders", nil)
 	require.Empty(t, v.ok("GET /quotas", nil)["items"])
 }

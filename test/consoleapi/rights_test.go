@@ -109,8 +109,8 @@ func TestEveryRouteUsesTheVisitorsRights(t *testing.T) {
 		require.NotContains(t, root.do(call, nil).text, "canary", route) // also fills the cache
 		r := intern.do(call, nil)
 		require.NotContains(t, r.text, "confidential", route)
-		if r.status != http.StatusForbidden && route != "GET /audit" {
-			require.Contains(t, r.text, `"kind":"denied"`, route)
+		if r.status == http.StatusOK && !strings.Contains(r.text, `"kind":"denied"`) { // a list of the visitor's own share
+			require.NotRegexp(t, `orders|billing|other|root|fileReservedTime`, r.text, route)
 		}
 	}
 	require.NotContains(t, root.do("GET /users", nil).text+root.do("GET /audit", nil).text, "canary")

@@ -70,6 +70,7 @@ func TestTeamUsesEveryApplicationPageAndSeesNoOtherTeam(t *testing.T) {
 
 	reader := addUser(root, "reader", []string{"Get", "List"}, "*")
 	require.Equal(t, object{"ownShareOnly": false, "denied": []any{"Create"}}, reader.ok("GET /rights?resource=Group", nil))
+	reader.expect(http.StatusForbidden, "GET /dlq/bank-billing/export.csv", nil)
 	require.NotRegexp(t, `denied`, reader.do("GET /overview", nil).text)
 }
 

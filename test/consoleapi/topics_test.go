@@ -60,7 +60,7 @@ func TestTopicIsEditedOnAllItsReplicaGroups(t *testing.T) {
 	require.Equal(t, []any{30.0}, column(v.ok("GET /topics/orders", nil)["route"], "writeQueues"))
 }
 
-func TestTopicSizeIsCountedOrEstimated(t *testing.T) {
+func TestTopicSizeIsExact(t *testing.T) {
 	t.Parallel()
 	n := startBrokers(t, nil, "a", "b")
 	v, a := startConsole(t, n, console.ServerConfig{}), adminOf(t, n)
@@ -93,8 +93,7 @@ func TestTopicSizeIsCountedOrEstimated(t *testing.T) {
 
 	sizes := column(v.ok("GET /topics", nil)["items"], "size")
 	require.Equal(t, object{"bytes": 0.0, "estimated": false}, sizes[0])
-	require.Equal(t, true, sizes[1].(object)["estimated"])
-	require.InEpsilon(t, long, sizes[1].(object)["bytes"], 0.05)
+	require.Equal(t, object{"bytes": long, "estimated": false}, sizes[1])
 	require.Equal(t, object{"bytes": short, "estimated": false}, sizes[2])
 	require.Equal(t, sizes[2], v.ok("GET /topics/short", nil)["size"])
 	require.Equal(t, []any{"long", "short", "empty"}, column(v.ok("GET /topics?sort=size", nil)["items"], "name"))

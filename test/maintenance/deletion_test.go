@@ -92,7 +92,7 @@ func (g deletionGroup) commitHalf(id int, half *protocol.Command) {
 
 func (g deletionGroup) awaitDrops(id, count int) {
 	cluster.Wait(g, func() bool {
-		return strings.Count(g.Nodes[id].Log(), "dropping a pending message of a deleted topic") >= count
+		return strings.Count(g.Nodes[id].Log(), "dropping a pending message of a deleted or purged topic") >= count
 	})
 }
 

@@ -51,8 +51,12 @@ func TestAnLMQKeepsItsEndAfterTheLossOfItsLastMessage(t *testing.T) {
 					g.store(topic, body, string(message.MakeProperties(map[string]string{"INNER_MULTI_DISPATCH": queues})))
 				}
 				var unread []string
+				parentOfUnread := "Parent"
+				if deleteParent { // the deletion would hide them
+					parentOfUnread = "Kept"
+				}
 				for i := range 20 { // more than one chunk of the index
-					send("Parent", fmt.Sprintf("unread %02d", i), "%LMQ%a")
+					send(parentOfUnread, fmt.Sprintf("unread %02d", i), "%LMQ%a")
 					unread = append(unread, fmt.Sprintf("%d unread %02d", i, i))
 				}
 				send("Parent", "doomed", "%LMQ%b,%LMQ%a")

@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/protocol"
@@ -55,7 +56,8 @@ func auditedUser(account *protocol.Account, password string) any {
 	info := u.Account().User
 	settings := map[string]string{"userType": info.UserType, "userStatus": info.UserStatus, "password": password}
 	for _, rule := range u.Rules {
-		settings["rule "+rule.Policy+" "+rule.Resource.String()] = rule.String()
+		e := rule.Entry()
+		settings[rule.Policy+" rule "+e.Resource] = fmt.Sprint(e.Decision, " ", slices.Concat(e.Actions, e.SourceIPs))
 	}
 	return settings
 }

@@ -149,6 +149,9 @@ func (k *check) judge(source netip.Addr) *remoting.Reply {
 		} else if k.who.user != nil && k.who.user.Index.BySource {
 			remark += " (the client's address comes from an untrusted proxy; see aclTrustedProxies)"
 		}
+		if k.isOptionalRead(n) {
+			return remoting.Denied(protocol.DeniedAuthorization, "%s", remark)
+		}
 		return k.deny(protocol.DeniedAuthorization, "", remark)
 	}
 	return nil

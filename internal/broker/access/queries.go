@@ -148,12 +148,12 @@ func (c *Control) whoAmI(_ context.Context, call remoting.Call[protocol.WhoAmIRe
 		}
 		list := need{kind: acl.Cluster, name: c.cluster, actions: acl.Get | acl.List}
 		id.OwnShareOnly = id.Authorization && !c.decide(who, list, c.source(call.Conn, call.Command)).allowed
-		for name, kind := range map[string]acl.Kind{"Topic": acl.Topic, "Group": acl.Group} {
+		for i, kind := range []acl.Kind{acl.Topic, acl.Group} {
 			creates := func(r acl.Rule) bool {
 				return !r.Deny && r.Actions&acl.Create != 0 && (r.Resource.Kind == kind || r.Resource.Kind == acl.Any)
 			}
 			if id.Authorization && who.user != nil && !who.super() && !slices.ContainsFunc(who.user.Rules, creates) {
-				id.CannotCreate = append(id.CannotCreate, name)
+				id.CannotCreate = append(id.CannotCreate, []string{"Topic", "Group"}[i])
 			}
 		}
 	}

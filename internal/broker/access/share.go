@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/quorate/quorate/internal/broker/core/share"
+	"github.com/quorate/quorate/internal/message/names"
 	"github.com/quorate/quorate/internal/protocol"
 	"github.com/quorate/quorate/internal/security/acl"
 )
@@ -28,6 +29,14 @@ func (k *check) admitToShare() bool {
 		}
 	}
 	return false
+}
+
+// isOptionalRead reports whether a denied need is for a detail of the whole broker, which a team's command does without. Such a denial
+// is routine, and is not logged.
+func (k *check) isOptionalRead(n need) bool {
+	d := declared[k.code()]
+	return string(k.field(protocol.FieldOwnShare)) == "true" && d.class == classAdmin && !d.audited && n.actions&acl.Get != 0 &&
+		(n.kind == acl.Cluster || n.kind == acl.Topic && names.Is(n.name, names.Holding))
 }
 
 func (s userShare) may(kind acl.Kind, name string, action acl.Action) bool {

@@ -24,9 +24,9 @@ func (m *lateMessage) Unread(string, int32, int32) int64 {
 
 func TestReadQueuesStayForAMessageThatArrivesDuringTheirRemoval(t *testing.T) {
 	h := &Handlers{Table: open(t, memlog.New(), DefaultReloadable()), Backlogs: &lateMessage{}}
-	require.NoError(t, h.wish(t.Context(), []Config{{Name: "T", ReadQueues: 4, WriteQueues: 4, Perm: 6}}, false))
+	require.NoError(t, h.wish(t.Context(), []Config{{Name: "T", ReadQueues: 4, WriteQueues: 4, Perm: 6}}, false, admitAll))
 	var refusal *protocol.Error
-	require.ErrorAs(t, h.wish(t.Context(), []Config{{Name: "T", ReadQueues: 2, WriteQueues: 2, Perm: 6}}, false), &refusal)
+	require.ErrorAs(t, h.wish(t.Context(), []Config{{Name: "T", ReadQueues: 2, WriteQueues: 2, Perm: 6}}, false, admitAll), &refusal)
 	require.Equal(t, protocol.IllegalOperation, refusal.Code)
 	require.Equal(t, []int32{4, 2}, []int32{h.Table.Get("T").ReadQueues, h.Table.Get("T").WriteQueues})
 }

@@ -248,7 +248,7 @@ func responses[T any](ctx context.Context, c Cluster, addrs []string, req protoc
 }
 
 func (c Cluster) controllersOf(ctx context.Context, broker string) ([]string, error) {
-	text, err := remoting.InvokeTyped(ctx, c.RPC, broker, &protocol.GetBrokerConfigRequest{}, nil, nil)
+	text, err := remoting.InvokeTyped(ctx, remoting.WithField(c.RPC, protocol.FieldOwnShare, "true"), broker, &protocol.GetBrokerConfigRequest{}, nil, nil)
 	config := map[string]string{}
 	for line := range strings.Lines(string(text)) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")

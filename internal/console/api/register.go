@@ -152,7 +152,7 @@ func statusOf(err error) int {
 	case errors.Is(err, views.ErrExists), errors.Is(err, views.ErrUnconfirmed), errors.Is(err, admin.ErrOrderedGroup),
 		errors.Is(err, clusteroperation.ErrBusy):
 		return http.StatusConflict
-	case errors.Is(err, login.ErrThrottled):
+	case errors.Is(err, login.ErrThrottled), admin.Is(err, protocol.SystemBusy):
 		return http.StatusTooManyRequests
 	case admin.Is(err, protocol.RequestCodeNotSupported):
 		return http.StatusNotImplemented

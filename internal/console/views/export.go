@@ -34,19 +34,22 @@ func (v *View) ExportJSON(ctx context.Context, in *GroupRef) (Download, error) {
 func (v *View) ExportCSV(ctx context.Context, in *GroupRef) (Download, error) {
 	queues, err := v.admin.DeadLetterQueues(ctx, in.Group)
 	return func(w io.Writer) error {
-		// Without the byte order mark, Excel does not read the file as UTF-8.
-		if _, err := io.WriteString(w, "\ufeffid,stored,topic,tag,keys,retries,encoding,body\r\n"); err != nil {
-			return err
-		}
-		return v.eachDeadLetter(ctx, queues, func(d admin.DeadLetter) error {
+		// Without the byte order mark, Excel does not read the file as UTF-8. It waits for the first read, which may be denied.
+		header := "\ufeffid,stored,topic,tag,keys,retries,encoding,body\r\n"
+		err := v.eachDeadLetter(ctx, queues, func(d admin.DeadLetter) error {
 			encoding, body := "text", string(d.Body)
 			if !utf8.Valid(d.Body) {
 				encoding, body = "base64", base64.StdEncoding.EncodeToString(d.Body)
 			}
-			_, err := io.WriteString(w, csvRow(cmp.Or(d.UniqueKey, d.OffsetID), d.Stored.UTC().Format(time.RFC3339Nano), d.OriginalTopic(),
+			_, err := io.WriteString(w, header+csvRow(cmp.Or(d.UniqueKey, d.OffsetID), d.Stored.UTC().Format(time.RFC3339Nano), d.OriginalTopic(),
 				d.Tags, strings.Join(d.Keys, " "), fmt.Sprint(d.ReconsumeTimes), encoding, body))
+			header = ""
 			return err
 		})
+		if err == nil {
+			_, err = io.WriteString(w, header)
+		}
+		return err
 	}, err
 }
 

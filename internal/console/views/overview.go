@@ -109,7 +109,11 @@ func (v *View) serverOverview(ctx context.Context) (Overview, error) {
 		return o, err
 	}
 	id, _ := v.identity(ctx)
-	for _, p := range slices.Concat(t.Problems(), t.Warnings(), t.ProxyNotices()) {
+	problems := slices.Concat(t.Problems(), t.Warnings(), t.ProxyNotices())
+	for _, g := range t.Groups {
+		problems = append(problems, g.QuotaNotices()...)
+	}
+	for _, p := range problems {
 		if id.Super || !id.Authorization || !slices.Contains(t.DenialNotices(), p) { // no rule can give a user access to the Controllers
 			o.Alarms = append(o.Alarms, Alarm(p))
 		}

@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"time"
 
 	"github.com/quorate/quorate/internal/admin/metachange"
 )
@@ -11,6 +12,14 @@ type TopicPurge struct {
 	TopicRef
 
 	Before int64 `query:"before" minimum:"1" doc:"Only the messages stored before this time, in Unix milliseconds; all, with the waiting ones, if absent"`
+}
+
+// Subject tells the audit log which messages were purged.
+func (p *TopicPurge) Subject() string {
+	if p.Before == 0 {
+		return "(all messages)"
+	}
+	return "(before " + time.UnixMilli(p.Before).UTC().Format(time.RFC3339) + ")"
 }
 
 // PreviewPurge says how many messages a purge would hide, and which consumer groups have not read them.

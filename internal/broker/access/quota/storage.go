@@ -70,14 +70,7 @@ func extentLimit(q *rule) int64 { return q.Topics + q.Queues }
 // AdmitBytes refuses a send to a topic that has reached a limit of stored bytes. Hidden messages count, because they take disk space.
 func (t *Table) AdmitBytes(topic string) error {
 	for q := range t.rules.Load().storage.matching(topic, bytesLimit) {
-		var used topicbytes.Usage
-		name := topic
-		if prefix, ok := q.Prefix(); ok {
-			used, name = t.bytes.OfPrefix(prefix), q.Name()
-		} else {
-			used = t.bytes.Of(topic)
-		}
-		if used.Unexpired() >= q.StoredBytes {
+		if name, used := t.bytesOf(q, topic); used.Unexpired() >= q.StoredBytes {
 			q.usage.refused.Add(1)
 			return protocol.Errorf(protocol.SystemBusy, "quota %s exceeded: Topic:%s stores %s of %s, and %s of that expires within an hour; "+
 				"wait until older messages expire (a purge frees nothing), or raise --stored-bytes with quorate quota set",
@@ -85,6 +78,28 @@ func (t *Table) AdmitBytes(topic string) error {
 		}
 	}
 	return nil
+}
+
+// bytesOf returns what counts against a quota of a topic: the bytes of its prefix, or else of the topic.
+func (t *Table) bytesOf(q *rule, topic string) (name string, _ topicbytes.Usage) {
+	if prefix, ok := q.Prefix(); ok {
+		return q.Name(), t.bytes.OfPrefix(prefix)
+	}
+	return topic, t.bytes.Of(topic)
+}
+
+// NearlyFull returns the sorted quotas that have used nine tenths of their stored bytes. It leaves out Topic:*, which needs every topic.
+func (t *Table) NearlyFull() (resources []string) {
+	for _, q := range t.rules.Load().quotas {
+		if q.StoredBytes == 0 {
+			continue
+		}
+		if _, used := t.bytesOf(q, q.Name()); 10*used.Unexpired() >= 9*q.StoredBytes {
+			resources = append(resources, q.Resource)
+		}
+	}
+	slices.Sort(resources)
+	return resources
 }
 
 // Covers implements topic.Limits.
@@ -169,7 +184,7 @@ func (t *Table) measure(quotas []protocol.Quota, usage map[string]protocol.Quota
 	}
 }
 
-// Promised returns the sum of the limits of stored bytes, without Topic:* and those within a limited prefix.
+// Promised returns the sum of the limits of stored bytes, without those within a limited prefix. It is at least that of Topic:*.
 func (t *Table) Promised() (bytes int64) {
 	r := t.rules.Load()
 	for _, q := range r.quotas {
@@ -182,6 +197,9 @@ func (t *Table) Promised() (bytes int64) {
 			}
 			break
 		}
+	}
+	if r.storage.each != nil {
+		return max(bytes, r.storage.each.StoredBytes)
 	}
 	return bytes
 }

@@ -128,7 +128,7 @@ func (h *Handlers) config(_ context.Context, call remoting.Call[protocol.GetBrok
 		return nil, err
 	}
 	if _, limited := share.Of(call.Caller()); limited {
-		text = retentionKeys(text)
+		text = applicationKeys(text)
 	}
 	version, err := h.version()
 	if err != nil {
@@ -137,12 +137,13 @@ func (h *Handlers) config(_ context.Context, call remoting.Call[protocol.GetBrok
 	return &remoting.Reply{Header: &protocol.GetBrokerConfigResponse{Version: version}, Body: []byte(text)}, nil
 }
 
-// retentionKeys returns the part of a configuration that says how long a topic's messages are kept, which every user may read.
-func retentionKeys(text string) string {
+// applicationKeys returns the part of a configuration that commands need to judge a topic or consumer group, which every user may read.
+func applicationKeys(text string) string {
 	var kept strings.Builder
 	for line := range strings.Lines(text) {
 		switch key, value, _ := strings.Cut(strings.TrimSpace(line), "="); key {
-		case "fileReservedTime", "tieredStoreFileReservedTime", "tieredStoreReadOnly":
+		case "fileReservedTime", "tieredStoreFileReservedTime", "tieredStoreReadOnly", "enableLmq", "enableMultiDispatch",
+			"enableMixedMessageType", "defaultMessageRequestMode", "useServerSideResetOffset":
 			kept.WriteString(line)
 		case "tieredStoreUrl":
 			if value != "" {

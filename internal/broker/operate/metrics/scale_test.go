@@ -98,7 +98,7 @@ func install(tb testing.TB, groupCount int) (*installation, Sources) {
 		Clients: clients.New(clients.DefaultConfig(), groups, topics, logger), Half: none, AtWork: none, Refused: none,
 		Duties: func() Duties { return Duties{} }, Permission: func() int32 { return 6 }, Writable: func() error { return nil },
 		InSync: func() error { return nil }, Pop: pop.New(pop.Config{}, pop.Deps{Role: r}), Light: r.Light, Timers: r.Timers, Quotas: r.Quotas,
-		Access: new(access.Control), Conditions: condition.NewSet(nil), Retention: zero[Retention], Repairs: zero[Repairs],
+		TopicBytes: r.Store.TopicBytes(), Access: new(access.Control), Conditions: condition.NewSet(nil), Retention: zero[Retention], Repairs: zero[Repairs],
 		Tier: zero[protocol.TierStatus], Mirror: zero[protocol.MirrorStatus],
 	}
 }
