@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/embed"
@@ -107,12 +107,12 @@ func TestTeamRunsEveryApplicationCommandAndSeesNoOtherTeam(t *testing.T) {
 		{"topic create shop-lite --type lite --queues 1", ""},
 	} {
 		code, stdout, stderr := c.Run(step[0] + c.shop)
-		assert.Equal(t, cli.ExitOK, code, "%s: %s", step[0], stderr)
-		assert.Contains(t, stdout, step[1], step[0])
-		assert.NotRegexp(t, "bank|no permission|denied", stdout+stderr, step[0])
+		require.Equal(t, cli.ExitOK, code, "%s: %s", step[0], stderr)
+		require.Contains(t, stdout, step[1], step[0])
+		require.NotRegexp(t, "bank|no permission|denied", stdout+stderr, step[0])
 		ran[strings.Join(strings.Fields(step[0])[:2], " ")] = true
 	}
-	require.NotRegexp(t, `access denied.*user=User:`, c.log.String(), "successful commands look like an attack")
+	require.Empty(t, regexp.MustCompile(`access denied.*`).FindAllString(c.log.String(), -1), "successful commands look like an attack")
 	require.Equal(t, "not-found", c.Failure("topic route shop-orders" + c.shop)["kind"], "the brokers have removed the route")
 	require.Equal(t, "not-found", c.Failure("group members shop-copy" + c.shop)["kind"])
 	require.Equal(t, "not-found", c.Failure("msg trace k1 --trace-topic shop-trace" + c.shop)["kind"])
@@ -125,15 +125,15 @@ func TestTeamRunsEveryApplicationCommandAndSeesNoOtherTeam(t *testing.T) {
 	for _, noun := range newRoot().Commands() {
 		for _, verb := range noun.Commands() {
 			if name := noun.Name() + " " + verb.Name(); strings.Contains(" topic group msg ", " "+noun.Name()+" ") && !verb.Hidden {
-				assert.True(t, ran[name], "add %s to the steps", name)
+				require.True(t, ran[name], "add %s to the steps", name)
 			}
 		}
 	}
 
 	for _, words := range []string{"topic create bank-x", "msg tail bank-orders --follow=false", "msg dlq ls bank-billing", "quota set Topic:shop-* --topics 9", "admin topicList"} {
 		code, stdout, stderr := c.Run(words + c.shop)
-		assert.NotEqual(t, cli.ExitOK, code, "%s: %s", words, stdout)
-		assert.Regexp(t, "permission|may not", stderr, words)
+		require.NotEqual(t, cli.ExitOK, code, "%s: %s", words, stdout)
+		require.Regexp(t, "permission|may not", stderr, words)
 	}
 	require.Equal(t, "denied", c.Failure("topic ls")["kind"], "without credentials")
 	require.Contains(t, c.OK("topic ls"+c.root), "bank-orders")
@@ -174,6 +174,7 @@ func TestQuotaLimitsTheTopicsQueuesAndBytesOfAPrefix(t *testing.T) {
 	c.OK("msg send bank-1 small" + c.bank)
 	c.OK("quota set Topic:bank-* --stored-bytes 1KB --yes" + c.root)
 	c.OK("topic purge bank-1 --yes" + c.bank)
+	require.Regexp(t, `bank-1 +user +1 +8 +0 +1.\d KiB`, c.OK("topic ls --wide"+c.bank), "hidden messages count as bytes only")
 	require.Regexp(t, `quota Topic:bank-\* exceeded: Topic:bank-\* stores 1.\d KiB of 1 KiB.*--stored-bytes`, c.Failure("msg send bank-1 more" + c.bank)["error"])
 	c.OK("msg send shop-1 " + body + c.shop)
 	require.Regexp(t, `Topic:bank-\* +a .* 1.\d KiB/1 KiB +1/4 +8/20`, c.OK("quota ls"+c.bank))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/protocol"
 )
@@ -97,19 +98,31 @@ func (c *Client) removeStaleRoute(ctx context.Context, topic string) error {
 
 // checkDeletion returns no NameServers for a caller who may not change them.
 func (c *Client) checkDeletion(ctx context.Context, cluster, topic string) ([]*entryPoint, error) {
-	targets, err := c.changeableNameServers(ctx)
-	if Is(err, protocol.NoPermission) {
-		targets, err = nil, nil
-	}
-	if err != nil || c.onlyGiven {
-		return targets, err
+	if c.onlyGiven {
+		return c.changeableNameServers(ctx)
 	}
 	groups, err := c.groupsOf(ctx, cluster)
 	if err != nil {
 		return nil, err
 	}
 	groups = slices.DeleteFunc(groups, func(b protocol.BrokerData) bool { return Master(b) == "" })
-	return targets, firstDenial(groups, func(b protocol.BrokerData) error { return c.mayAtBroker(ctx, Master(b), "Delete", "Topic:"+topic) })
+	var isTeam atomic.Bool // its request would only be logged as a denial
+	err = firstDenial(groups, func(b protocol.BrokerData) error {
+		probe, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		if id, err := c.WhoAmI(probe, Master(b)); err == nil && id.OwnShareOnly {
+			isTeam.Store(true)
+		}
+		return c.mayAtBroker(probe, Master(b), "Delete", "Topic:"+topic)
+	})
+	if err != nil || isTeam.Load() {
+		return nil, err
+	}
+	targets, err := c.changeableNameServers(ctx)
+	if Is(err, protocol.NoPermission) {
+		return nil, nil
+	}
+	return targets, err
 }
 
 // changeableNameServers returns the NameServers that a change concerns, unless one of them would deny it.

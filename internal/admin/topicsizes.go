@@ -18,8 +18,8 @@ type TopicSize struct {
 	Err             error  // why the counts are incomplete
 }
 
-// BrokerTopics lists the topics of every replica group with their sizes, in one request to each. counting means that a broker's bytes are
-// still too low. With an error, it returns the part of the replica groups that responded.
+// BrokerTopics lists the topics of every replica group with their sizes, in one request to each. counting is as in
+// protocol.TopicSizeList. With an error, it returns the part of the replica groups that responded.
 func (c *Client) BrokerTopics(ctx context.Context) (sizes map[string]TopicSize, counting bool, err error) {
 	groups, err := c.groupsOf(ctx, "")
 	if err != nil {

@@ -15,7 +15,8 @@ func (*ListTopicSizesRequest) Code() RequestCode { return CodeQuorateListTopicSi
 type TopicSizeList struct {
 	Topics []TopicSize `json:"topics"`
 	More   bool        `json:"more"`
-	// Counting means that the bytes are too low, because the broker has yet to read a part of its CommitLog.
+	// Counting means that bytes are too low, because the broker has yet to read a part of its CommitLog, or that messages include hidden
+	// ones, because it had no time to search all queues.
 	Counting bool `json:"counting"`
 }
 

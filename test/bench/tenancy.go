@@ -15,6 +15,7 @@ import (
 
 const (
 	manyTopics, queuesOfMany = 20_000, 4
+	limitedTopic             = "shop-orders"
 	purgedMessages           = 10_000_000
 )
 
@@ -39,7 +40,7 @@ func limitsCost(ctx context.Context, c *comparison) error {
 	for range c.passes {
 		var send, pull [2]time.Duration
 		err := c.withClient(ctx, func(s *remotingSystem, client *remoting.Client) error {
-			err := createAll(ctx, client, s.broker, []protocol.TopicConfig{agedTopic(sendTopic, sendQueues, true)}, nil)
+			err := createAll(ctx, client, s.broker, []protocol.TopicConfig{agedTopic(limitedTopic, sendQueues, true)}, nil)
 			for turn := 0; turn < 2*turns && err == nil; turn++ {
 				on := (turn + 1) / 2 % 2 // 0, 1, 1, 0, …
 				var sent, pulled time.Duration
@@ -62,20 +63,23 @@ func limitedTurn(ctx context.Context, s *remotingSystem, client *remoting.Client
 	if limited {
 		limit = 1 << 40
 	}
-	for _, resource := range []string{"Topic:" + sendTopic[:3] + "*", "Topic:*"} {
+	for _, resource := range []string{"Topic:shop-*", "Topic:*"} {
 		if _, err := remoting.InvokeTyped(ctx, client, s.broker, &protocol.SetQuotaRequest{Resource: resource, StoredBytes: &limit, Queues: &limit}, nil, nil); err != nil {
 			return 0, 0, err
 		}
 	}
 	for _, aged := range []bool{true, limited} { // only an attribute that is set can be removed
-		if err := createAll(ctx, client, s.broker, []protocol.TopicConfig{agedTopic(sendTopic, sendQueues, aged)}, nil); err != nil {
+		if err := createAll(ctx, client, s.broker, []protocol.TopicConfig{agedTopic(limitedTopic, sendQueues, aged)}, nil); err != nil {
 			return 0, 0, err
 		}
 	}
-	if _, send, err = measured(s, func() (load.Result, error) { return s.Send(ctx, wide, bodyBytes, 1, d) }); err != nil {
+	codec := func(i int) load.Codec {
+		return load.NewSend(load.Send{Topic: limitedTopic, Queues: sendQueues, Body: bodyBytes, Batch: 1, Group: i})
+	}
+	if _, send, err = measured(s, func() (load.Result, error) { return load.Run(ctx, s.broker, wide, d, codec) }); err != nil {
 		return 0, 0, err
 	}
-	cfg := load.PullConfig{Topic: sendTopic, Queues: sendQueues, Connections: 4, Max: 32, Group: "bench", Wrap: true}
+	cfg := load.PullConfig{Topic: limitedTopic, Queues: sendQueues, Connections: 4, Max: 32, Group: "bench", Wrap: true}
 	_, pull, err = measured(s, func() (load.Result, error) { return load.Pull(ctx, s.broker, cfg, d) })
 	return send, pull, err
 }
@@ -111,7 +115,7 @@ func cpuDuring(f func() error, systems ...*remotingSystem) ([]time.Duration, err
 	return used, errors.Join(errs...)
 }
 
-// manyAgedTopics watches two idle brokers at the same time, and then lists the topics of the one with maximum ages.
+// manyAgedTopics watches two idle brokers at the same time, and then lists their topics.
 func manyAgedTopics(ctx context.Context, c *comparison) error {
 	const settle, watch = 100 * time.Second, 2 * time.Minute // the list of queue ends follows the sends after 80 s
 	return c.withClient(ctx, func(aged *remotingSystem, client *remoting.Client) error {
@@ -125,13 +129,13 @@ func manyAgedTopics(ctx context.Context, c *comparison) error {
 				return err
 			}
 			c.say("idle for %v: %v of CPU with max-age, %v without, ratio %.2f", watch, idle[0], idle[1], us(idle[0])/us(idle[1]))
-			for range 2 { // the first listing searches each queue
-				list, begun := exec.CommandContext(ctx, c.binary, "topic", "ls", "--wide", "-n", aged.nameServer), time.Now()
-				used, err := cpuDuring(list.Run, aged)
+			for _, s := range []*remotingSystem{plain, aged} {
+				list, begun := exec.CommandContext(ctx, c.binary, "topic", "ls", "--wide", "-n", s.nameServer), time.Now()
+				used, err := cpuDuring(list.Run, s)
 				if err != nil {
 					return err
 				}
-				c.say("topic ls --wide: %v, with %v of the broker's CPU", time.Since(begun).Round(time.Millisecond), used[0])
+				c.say("topic ls --wide, max-age %t: %v, with %v of the broker's CPU", s == aged, time.Since(begun).Round(time.Millisecond), used[0])
 			}
 			return nil
 		})

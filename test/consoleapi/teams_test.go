@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/quorate/quorate/internal/message"
@@ -56,8 +55,8 @@ func TestTeamUsesEveryApplicationPageAndSeesNoOtherTeam(t *testing.T) {
 			query += "&q=k"
 		}
 		r := shop.do(fill.Replace(route)+query, nil)
-		assert.Equal(t, http.StatusOK, r.status, "%s: %s", route, r.text)
-		assert.NotRegexp(t, `bank|"kind":"denied"|no permission`, r.text, route)
+		require.Equal(t, http.StatusOK, r.status, "%s: %s", route, r.text)
+		require.NotRegexp(t, `bank|"kind":"denied"|no permission`, r.text, route)
 	}
 	require.Equal(t, []any{"shop-orders", "shop-trace"}, column(shop.ok("GET /topics", nil)["items"], "name"))
 	require.Equal(t, []any{"Topic:shop-*"}, column(shop.ok("GET /quotas", nil)["items"], "resource"))

@@ -52,6 +52,8 @@ type nested[T any] struct {
 // kind is a kind of resource that each replica group stores.
 type kind[T any] struct {
 	section, noun, help string
+	// ofCluster means that only a caller with rights on the cluster can read the resources.
+	ofCluster bool
 	// nameKey identifies an entry.
 	nameKey    string
 	nameSchema object

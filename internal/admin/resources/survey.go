@@ -116,6 +116,9 @@ func (s *survey) incomplete() (err error) {
 // does not know that kind.
 func (k kind[T]) readAll(ctx context.Context, s *survey, optional bool) (map[string]map[string]T, error) {
 	stored := map[string]map[string]T{}
+	if optional && k.ofCluster && s.ownShareOnly {
+		return stored, nil
+	}
 	var refused error
 	s.each(func(m master) error {
 		table, err := k.read(ctx, s, m)
@@ -126,8 +129,6 @@ func (k kind[T]) readAll(ctx context.Context, s *survey, optional bool) (map[str
 			err = nil
 		case optional && errors.Is(err, errNoUsers):
 			operation.Warnf(ctx, "the users of %s are left out: %v", m.name, err)
-			err = nil
-		case optional && s.ownShareOnly && admin.Is(err, protocol.NoPermission):
 			err = nil
 		case admin.Is(err, protocol.NoPermission, protocol.RequestCodeNotSupported), errors.Is(err, errNoUsers):
 			refused = fmt.Errorf("cannot read the %s of %s: %w", k.section, m.name, err)

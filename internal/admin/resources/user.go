@@ -53,7 +53,7 @@ func userKind() kind[user] {
 		}}
 	}
 	return kind[user]{
-		section: "users", noun: "user", help: "Users with all their rules, as in quorate acl", nameKey: "name", nameSchema: object{"type": "string"},
+		section: "users", ofCluster: true, noun: "user", help: "Users with all their rules, as in quorate acl", nameKey: "name", nameSchema: object{"type": "string"},
 		keys: []key[user]{
 			choiceKey("type", "Super has all rights", func(u *user) *string { return &u.kind }, acl.Normal, acl.Super),
 			choiceKey("status", "A disabled user cannot connect", func(u *user) *string { return &u.status }, acl.Enable, acl.Disable),

@@ -26,9 +26,10 @@ import (
 	"github.com/quorate/quorate/internal/store/topicbytes"
 )
 
-// Queues knows what the store holds of a topic (store.Store).
+// Queues knows what the store holds of a topic (visible.Store).
 type Queues interface {
 	ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, err error)
+	KnownQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, current bool)
 	StoreTime(topic string, queueID int32, offset int64) (int64, error)
 	DeleteTopic(topic string) error
 	CleanUnusedTopics(keep map[string]bool) (int, error)

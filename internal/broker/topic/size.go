@@ -3,6 +3,7 @@ package topic
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/internal/broker/core/logread"
 	"github.com/quorate/quorate/internal/broker/core/paging"
@@ -13,8 +14,12 @@ import (
 	"github.com/quorate/quorate/internal/remoting"
 )
 
-// sizesPageMax keeps a page below half a frame at the longest names.
-const sizesPageMax = 20_000
+const (
+	// sizesPageMax keeps a page below half a frame at the longest names.
+	sizesPageMax = 20_000
+	// searchTimeMax bounds how long a page searches queues for their first visible message. The next request uses the results.
+	searchTimeMax = 300 * time.Millisecond
+)
 
 // statsWithSize responds with a topic's statistics and its stored bytes.
 func (h *Handlers) statsWithSize(name string, stats protocol.TopicStatsTable) (*remoting.Reply, error) {
@@ -23,7 +28,7 @@ func (h *Handlers) statsWithSize(name string, stats protocol.TopicStatsTable) (*
 }
 
 // sizes is QUORATE_LIST_TOPIC_SIZES.
-func (h *Handlers) sizes(_ context.Context, call remoting.Call[protocol.ListTopicSizesRequest]) (*remoting.Reply, error) {
+func (h *Handlers) sizes(_ context.Context, call remoting.Call[protocol.ListTopicSizesRequest]) (_ *remoting.Reply, err error) {
 	list := protocol.TopicSizeList{Counting: !h.Bytes.Complete()}
 	own, _ := share.Of(call.Caller())
 	view, stored := h.Table.view(), h.Bytes.All()
@@ -34,6 +39,7 @@ func (h *Handlers) sizes(_ context.Context, call remoting.Call[protocol.ListTopi
 		}
 	}
 	slices.Sort(all)
+	var searched time.Duration
 	for _, name := range all {
 		if name <= call.Header.After || !own.UsesTopic(name) {
 			continue
@@ -44,9 +50,15 @@ func (h *Handlers) sizes(_ context.Context, call remoting.Call[protocol.ListTopi
 		c := view.Snapshot.Topics[name]
 		size := protocol.TopicSize{Name: name, Bytes: stored[name].Stored(), Deleted: c == nil && !names.Is(name, names.System)}
 		for id := int32(0); c != nil && id < c.queues(); id++ {
-			low, high, err := logread.QueueBounds(h.Queues, name, id)
-			if err != nil {
-				return nil, err
+			low, high, current := h.Queues.KnownQueueBounds(name, id)
+			if !current && searched < searchTimeMax {
+				begun := time.Now()
+				if low, high, err = logread.QueueBounds(h.Queues, name, id); err != nil {
+					return nil, err
+				}
+				searched += time.Since(begun)
+			} else if !current {
+				list.Counting = true
 			}
 			size.Queues, size.Messages = c.ReadQueues, size.Messages+high-low
 		}

@@ -61,7 +61,7 @@ func listTopics(ctx context.Context, cmd *cobra.Command, a *admin.Client, all, w
 	if missed != nil {
 		sizes = a.TopicSizes(ctx, topics)
 	} else if counting {
-		cli.Note(cmd, "warning: some sizes are too low, because a broker is still counting its CommitLog after a start")
+		cli.Note(cmd, "warning: a broker is still counting, so some sizes may be too low, or hidden messages may be included; quorate topic status shows one topic's offsets")
 	}
 	return printTopicSizes(cmd, topics, kind, sizes)
 }

@@ -174,7 +174,11 @@ func (g *gate) verifyLater(x *remoting.Exchange, lacks requirement, refusal *rem
 		case id.Username == "":
 			return g.deny(x, remoting.Denied(protocol.DeniedAuthentication, "no broker has accepted the signature; %s", refusal.Remark))
 		case lacks(id) != "":
-			return g.deny(x, remoting.Denied(protocol.DeniedAuthorization, "%s %s; %s", id.Username, lacks(id), refusal.Remark))
+			denial := remoting.Denied(protocol.DeniedAuthorization, "%s %s; %s", id.Username, lacks(id), refusal.Remark)
+			if g.Rules[protocol.RequestCode(x.Command.Code)] == Topics && x.Command.Ext.Get(protocol.FieldOwnShare) == "true" {
+				return denial // routine for a team's command, which then lists its topics at the brokers
+			}
+			return g.deny(x, denial)
 		default:
 			audit.Identified(x.Caller(), "User:"+id.Username)
 		}

@@ -42,19 +42,9 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	if g.RetryQueueNums <= 0 {
 		return &remoting.Reply{}, nil
 	}
-	if strings.Contains(r.Group, "@") {
-		return nil, protocol.Errorf(protocol.InvalidParameter, "consumer group %q cannot have a retry topic; use a name without @", r.Group)
-	}
-	retry, err := h.deps.Topics.Ensure(topic.Config{
-		Name: topic.Retry(r.Group), ReadQueues: g.RetryQueueNums, WriteQueues: g.RetryQueueNums,
-		Perm: topic.PermRead | topic.PermWrite, SysFlag: unitSub(r.UnitMode),
-	})
+	retry, err := h.writableRetryTopic(r, g.RetryQueueNums)
 	if err != nil {
-		h.deps.Logger.Error("cannot create retry topic", "consumer_group", r.Group, "error", err)
-		return nil, protocol.Errorf(protocol.SystemError, "topic %q could not be created", topic.Retry(r.Group))
-	}
-	if retry.Perm&topic.PermWrite == 0 {
-		return nil, protocol.Errorf(protocol.NoPermission, "topic %q has no write permission", retry.Name)
+		return nil, err
 	}
 	stored, release, err := h.deps.Records.HoldRecord(ctx, r.Offset)
 	if err != nil {
@@ -105,6 +95,25 @@ func (h *Handlers) sendBack(ctx context.Context, c remoting.Call[protocol.Consum
 	}
 	h.deps.Meter.SentBack([]byte(r.Group), record.Topic)
 	return &remoting.Reply{Claim: result.Claim()}, nil
+}
+
+// writableRetryTopic creates a consumer group's retry topic if it is missing.
+func (h *Handlers) writableRetryTopic(r *protocol.ConsumerSendMsgBackRequest, queues int32) (*topic.Config, error) {
+	if strings.Contains(r.Group, "@") {
+		return nil, protocol.Errorf(protocol.InvalidParameter, "consumer group %q cannot have a retry topic; use a name without @", r.Group)
+	}
+	retry, err := h.deps.Topics.Ensure(topic.Config{
+		Name: topic.Retry(r.Group), ReadQueues: queues, WriteQueues: queues,
+		Perm: topic.PermRead | topic.PermWrite, SysFlag: unitSub(r.UnitMode),
+	})
+	if err != nil {
+		h.deps.Logger.Error("cannot create retry topic", "consumer_group", r.Group, "error", err)
+		return nil, protocol.Errorf(protocol.SystemError, "topic %q could not be created", topic.Retry(r.Group))
+	}
+	if retry.Perm&topic.PermWrite == 0 {
+		return nil, protocol.Errorf(protocol.NoPermission, "topic %q has no write permission", retry.Name)
+	}
+	return retry, nil
 }
 
 // unreadable is the response to a send-back whose record could not be read.

@@ -30,6 +30,17 @@ func (s *Store) ReadQueueBounds(topic string, queueID int32) (minOffset, maxOffs
 	return max(minOffset, min(first, maxOffset)), maxOffset, err
 }
 
+// KnownQueueBounds is QueueBounds without a search, so it reads no file. Unless current, minOffset may be too low.
+func (s *Store) KnownQueueBounds(topic string, queueID int32) (minOffset, maxOffset int64, current bool) {
+	start := s.certain(s.start(topic))
+	minOffset, maxOffset = s.Store.QueueBounds(topic, queueID)
+	if start == (hiding.Start{}) || minOffset >= maxOffset {
+		return minOffset, maxOffset, true
+	}
+	f, known := s.firsts.lookUp(consumequeue.Key{Topic: topic, ID: queueID}, start)
+	return min(max(f.offset, minOffset), maxOffset), maxOffset, known && (f.until >= start.Cutoff || f.offset >= maxOffset)
+}
+
 // QueueEntries returns no entry from a hidden offset, as from an expired one.
 func (s *Store) QueueEntries(topic string, queueID int32, offset int64, into []store.QueueEntry) (int, error) {
 	if offset >= 0 && offset < s.HiddenEnd(topic, queueID) {

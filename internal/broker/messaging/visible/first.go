@@ -202,12 +202,12 @@ func (s *Store) Search(ctx context.Context) error {
 		}
 		var failed error
 		for key := range s.firsts.takeWanted() {
+			if ctx.Err() != nil {
+				break
+			}
 			if err := s.searchArchive(key); err != nil {
 				failed = err
 				s.firsts.want(key)
-			}
-			if ctx.Err() != nil {
-				return nil
 			}
 		}
 		if failures.Report(ctx, failed); failed != nil {
