@@ -173,7 +173,7 @@ func quotas(p page) {
 	p.fill("Bytes received per second", "1048576")
 	p.review("quota-set")
 	p.confirm("Save")
-	p.sees("tr", "^Topic:orders 500/s 1 MiB/s 0 s 0 broker-a")
+	p.sees("tr", "^Topic:orders 500/s 1 MiB/s – 0 s 0 broker-a")
 	p.click("Edit")
 	p.fill("Messages sent per second", "50")
 	p.confirm("Save")

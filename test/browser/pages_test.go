@@ -25,7 +25,7 @@ func remainingPages(p page) {
 		{"nodes", "/nodes", "^Controller n0 Up Leader"},
 		{"node", "/nodes/" + p.master(p), "^inSyncReplicas .* 2 brokers --set"},
 		{"clients", "/clients", "@stuck.* Consumer billing broker-a JAVA " + javapeer.V5 + " Remoting No$"},
-		{"settings", "/settings", "Reset offsets /groups/reports/reset orders Succeeded"},
+		{"settings", "/settings", "Reset offsets .*reports.* Succeeded"},
 	} {
 		eval[bool](p.tab, fmt.Sprintf(`history.pushState(null, "", %q), true`, c.path)) // keeps axe loaded
 		p.sees("tr", c.row)

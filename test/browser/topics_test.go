@@ -66,15 +66,15 @@ func topicSizes(p page) {
 		p.send(p, client.Message{Topic: "events", Body: make([]byte, 1024)})
 	}
 	p.visit("/topics")
-	p.sees("tr", `^events .* 300 ≈ 3\d0 KiB `)
+	p.sees("tr", `^events .* 300 3\d\d(\.\d)? KiB `)
 	p.sees("tr", "^orders .* 0 0 B ")
-	p.sees("small", "≈ marks an estimate")
+	p.sees("small", "^Size counts one copy")
 	p.review("topics-sizes")
 	p.click("events")
-	p.sees(".stats", `^Messages 300 Size ≈ 3\d0 KiB `)
-	p.sees("small", "≈ marks an estimate")
+	p.sees(".stats", `^Messages 300 Size 3\d\d(\.\d)? KiB `)
+	p.sees("small", "^Size counts one copy")
 	p.review("topic-size")
-	p.reviewInChinese("topic-size", "small", "≈ 表示估算值")
+	p.reviewInChinese("topic-size", "small", "^大小按")
 }
 
 func editEverywhere(p page, second *process.Process) {

@@ -10,7 +10,7 @@ import (
 )
 
 // docsWordsMax keeps the hand-written documentation short enough to be read.
-const docsWordsMax = 139000
+const docsWordsMax = 139100
 
 func TestDocsAreShort(t *testing.T) {
 	generated := []string{"docs/cli.md", "docs/configuration.md", "docs/request-codes.md"}

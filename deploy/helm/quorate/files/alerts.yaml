@@ -85,6 +85,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is shedding load."
           description: It or a master behind it is overloaded. Slow the heaviest producers down, or add CPU, proxies or replica groups.
+      - alert: QuorateQuotaNearlyFull
+        expr: max by (cluster, node_id, quota) (rmq_quota_used{kind="stored_bytes"} / rmq_quota_limit{kind="stored_bytes"}) >= 0.9
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "Quota {{ $labels.quota }} has used 90% of its stored bytes in {{ $labels.node_id }}."
+          description: At the limit, its sends are refused until older messages expire. Raise it with `quorate quota set --stored-bytes`.
       - alert: QuorateSendsSlow
         # A broker reports slow-fsync below one second only if the other members are much faster.
         expr: histogram_quantile(0.5, sum by (cluster, node_id, instance, le) (rate(rmq_ack_wait_seconds_bucket[5m]))) > 0.25
