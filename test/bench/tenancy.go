@@ -103,10 +103,10 @@ func fillMany(ctx context.Context, s *remotingSystem, client *remoting.Client, a
 func cpuDuring(f func() error, systems ...*remotingSystem) ([]time.Duration, error) {
 	used := make([]time.Duration, len(systems))
 	var errs []error
-	add := func(sign time.Duration) {
+	add := func(sign int64) {
 		for i, s := range systems {
 			cpu, err := cpuOf(s.PIDs())
-			used[i], errs = used[i]+sign*cpu, append(errs, err)
+			used[i], errs = used[i]+time.Duration(sign*int64(cpu)), append(errs, err)
 		}
 	}
 	add(-1)
