@@ -343,7 +343,7 @@ type slowRemoves struct {
 }
 
 func (d *slowRemoves) Remove(name string) error {
-	if strings.HasSuffix(name, ".tmp") { // removed under a mutex, which would stop the fake clock
+	if strings.HasSuffix(name, ".tmp") || strings.Contains(name, "index/") { // removed under a mutex, which would stop the fake clock
 		return d.Crashable.Remove(name)
 	}
 	time.Sleep(3 * time.Second)
